@@ -17,7 +17,7 @@
 #include "agent/vault_policy.h"
 #include "common/fs/fs.h"
 #include "common/sys/harden.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/json/json.h"
 #include "common/log.h"
 #include "common/mem.h"

@@ -17,7 +17,7 @@
 #include "app/service/tls.h"
 #include "common/clock.h"
 #include "common/sys/harden.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/json/json.h"
 #include "common/log.h"
 #include "common/loop/loop.h"

@@ -7,7 +7,7 @@
 
 #include "agent/api/socket.h"
 #include "agent/config/config_host.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parse.h"

@@ -10,7 +10,7 @@
 
 #include "agent/api/listener.h"
 #include "agent/api/socket.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"

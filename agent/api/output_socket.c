@@ -7,7 +7,7 @@
 #include "agent/api/socket.h"
 #include "agent/api/socket_audit.h"
 #include "agent/store/health.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/sys/sdnotify.h"

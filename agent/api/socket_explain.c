@@ -9,7 +9,7 @@
 #include "agent/api/socket_report.h"
 #include "agent/store/explain.h"
 #include "agent/store/policy.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/sys/pidfd.h"

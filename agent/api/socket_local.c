@@ -11,7 +11,7 @@
 #include "agent/rules/instant.h"
 #include "agent/store/policy.h"
 #include "common/buf.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 
 static void reply_text(const struct socket_call *call, const char *text)

@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "common/http/host_name.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 
 #define NAME_LEN INET6_ADDRSTRLEN

@@ -6,7 +6,7 @@
 
 #include "agent/api/socket_audit.h"
 #include "agent/config/config.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

@@ -8,7 +8,7 @@
 #include "agent/config/config.h"
 #include "agent/store/policy.h"
 #include "common/clock.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/sys/unixsock.h"

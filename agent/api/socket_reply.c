@@ -10,7 +10,7 @@
 #include "agent/config/config.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

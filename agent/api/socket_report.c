@@ -1,7 +1,7 @@
 /* agent/api/socket_report.c: answers about all secrets. For each user one is built at a time: that bounds the memory, and is fair. */
 #include "agent/api/socket_report.h"
 
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 

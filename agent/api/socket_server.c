@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "common/encoding.h"
 #include "common/http/host_name.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 #include "common/utf8.h"
 

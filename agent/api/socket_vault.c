@@ -9,7 +9,7 @@
 #include "agent/store/policy.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 #include "common/sys/unixsock.h"
 

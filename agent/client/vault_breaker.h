@@ -3,7 +3,7 @@
 #define AGENT_VAULT_BREAKER_H
 
 #include "agent/vault/vault_api.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 
 struct vault_nodes;
 

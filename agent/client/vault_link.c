@@ -10,7 +10,7 @@
 #include "agent/rules/instant.h"
 #include "agent/rules/token.h"
 #include "common/clock.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"

@@ -12,7 +12,7 @@
 #include "agent/client/vault_breaker.h"
 #include "agent/config/config.h"
 #include "agent/vault/vault_api.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 
 struct link_call;
 struct loop;

@@ -6,7 +6,7 @@
 #define AGENT_VAULT_NODES_H
 
 #include "agent/config/config.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "agent/vault/vault_api.h"
 
 #define PROBE_LONG_USEC     (5 * USEC_PER_SEC) /* while nobody else can be asked */

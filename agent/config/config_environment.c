@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "agent/config/config_read.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/secret.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "agent/config/config_read.h"
-#include "common/http/http_proxy.h"
+#include "common/http/client/http_proxy.h"
 #include "common/mem.h"
 #include "common/sys/host.h"
 

@@ -7,7 +7,7 @@
 #include "agent/pki/certificate.h"
 #include "agent/pki/keypair.h"
 #include "common/clock.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"

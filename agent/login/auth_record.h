@@ -2,7 +2,7 @@
 #ifndef AGENT_AUTH_RECORD_H
 #define AGENT_AUTH_RECORD_H
 
-#include "agent/login/auth_method.h"
+#include "agent/login/methods/auth_method.h"
 #include "agent/login/tokens.h"
 #include "agent/rules/session.h"
 

@@ -4,7 +4,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "agent/login/auth_credentials.h"
+#include "agent/login/methods/auth_credentials.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

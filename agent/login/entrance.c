@@ -7,7 +7,7 @@
 #include "agent/config/config.h"
 #include "agent/config/credential.h"
 #include "agent/login/auth.h"
-#include "agent/login/auth_method.h"
+#include "agent/login/methods/auth_method.h"
 #include "agent/login/auth_scan.h"
 #include "common/buf.h"
 #include "common/json/json_text.h"

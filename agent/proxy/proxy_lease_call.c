@@ -5,7 +5,7 @@
 
 #include "common/buf.h"
 #include "common/encoding.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"

@@ -8,7 +8,7 @@
 #include <sys/types.h>
 
 #include "agent/rules/token_claim.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 
 struct budget;
 struct proxy_context;

@@ -9,7 +9,7 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/encoding.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"

@@ -5,7 +5,7 @@
 
 #include "agent/proxy/proxy_response.h"
 #include "agent/rules/instant.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/secret.h"
 
 #define PAUSE_FIRST_USEC (25 * USEC_PER_MSEC)

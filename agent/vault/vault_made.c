@@ -1,7 +1,7 @@
 /* agent/vault/vault_made.c: what an answer made at Vault, read out of one that cannot be used: it is to be revoked. */
 #include "agent/vault/vault_made.h"
 
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"

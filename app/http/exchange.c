@@ -7,7 +7,7 @@
 #include "app/service/tls.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
 

@@ -8,7 +8,7 @@
 #include "app/http/http_notes.h"
 #include "app/http/http_page.h"
 #include "common/clock.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/metrics/metrics.h"

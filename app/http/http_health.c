@@ -8,7 +8,7 @@
 #include "app/service/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/json/json.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"

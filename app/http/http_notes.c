@@ -9,7 +9,7 @@
 #include "app/service/notes.h"
 #include "app/http/query.h"
 #include "common/buf.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/json/json.h"
 #include "common/mem.h"
 #include "common/parse.h"

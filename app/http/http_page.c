@@ -15,7 +15,7 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/encoding.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/mem.h"
 
 #define NOTES_SHOWN 20

@@ -13,7 +13,7 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/sys/harden.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/log.h"
 #include "common/mem.h"
 

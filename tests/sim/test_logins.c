@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "agent/login/auth_credentials.h"
+#include "agent/login/methods/auth_credentials.h"
 #include "common/mem.h"
 #include "tests/sim/world.h"
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "agent/vault/vault_api.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/secret.h"
 #include "tests/sim/support_sim.h"
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "tests/sim/support_sim.h"
-#include "tests/unit/support_scale.h"
+#include "tests/unit/support/support_scale.h"
 
 #define DAY 86400.0
 

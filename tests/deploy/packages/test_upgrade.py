@@ -14,7 +14,7 @@ from load import Load
 from stand import Stand
 
 VERSION = re.search(r"^VERSION := (\S+)", Path(TOP, "Makefile").read_text(encoding="utf-8"), re.M)[1]
-# CI builds one release. tests/integration/agent/test_released_state.py covers the saved state of all of them.
+# CI builds one release. tests/integration/agent/process/test_released_state.py covers the saved state of all of them.
 RELEASES = [pytest.param(version, marks=pytest.mark.ci) if version == releases.PREVIOUS else version for version in releases.COMMITS]
 # The packaged /etc/default/notesd has changed since, so dpkg would ask whether to keep the edited one.
 APT_INSTALL = "apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold"

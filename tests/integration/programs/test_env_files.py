@@ -1,4 +1,4 @@
-"""The readers of the format dotenv in CONFIGURATION.md's table. ../agent/test_formats.py covers the other rows."""
+"""The readers of the format dotenv in CONFIGURATION.md's table. ../agent/outputs/test_formats.py covers the other rows."""
 
 import itertools
 import json

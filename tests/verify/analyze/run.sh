@@ -48,7 +48,7 @@ run_cppcheck() {
 run_valgrind() {
         rm -rf $out/valgrind
         mkdir -p $out/valgrind
-        programs=$(find tests/unit -name 'test_*.c' ! -name test_old_kernel.c | sort | sed 's,^,build/release/,; s,\.c$,,')
+        programs=$(find tests/unit -name 'test_*.c' ! -name test_old_kernel.c | sort | sed 's,.*/,build/release/tests/unit/,; s,\.c$,,')
         # shellcheck disable=SC2086  # a list of words
         make --no-print-directory -j"$jobs" $programs && echo "$programs" | xargs -n 1 -P "$jobs" tests/verify/analyze/valgrind.sh $out/valgrind
 }

@@ -33,7 +33,7 @@ build unit || status=1
 [ -n "${COVERAGE_UNIT:-}" ] || BIN_DIR="$PWD/$out" "$@" || status=1
 
 # export_as FORMAT FILE: of all that the three programs are made of. Some tests have a source compiled into them.
-including=$(grep -l '^#include ".*\.c"' tests/unit/*.c | sed "s,^,-object $out/,; s/\.c\$//")
+including=$(grep -rl '^#include ".*\.c"' tests/unit | sed "s,.*/,-object $out/tests/unit/,; s/\.c\$//")
 export_as() {
         # shellcheck disable=SC2086  # a list of words
         llvm-cov export -format="$1" -skip-expansions -instr-profile=$out/counters \

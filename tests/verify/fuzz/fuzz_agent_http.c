@@ -5,7 +5,7 @@
 #include "agent/api/socket.h"
 #include "tests/verify/fuzz/fuzz.h"
 #include "tests/verify/fuzz/support_talk.h"
-#include "tests/unit/support_socket.h"
+#include "tests/unit/support/support_socket.h"
 
 #define THEIRS    "tHe-VaLuE-oF-aNoThEr"
 #define ANOTHER   ((uid_t)12345)

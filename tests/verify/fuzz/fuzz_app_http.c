@@ -8,7 +8,7 @@
 #include "app/service/notes.h"
 #include "app/service/rotation.h"
 #include "common/clock.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/json/json.h"
 #include "common/log.h"
 #include "common/loop/loop.h"

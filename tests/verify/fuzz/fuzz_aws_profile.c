@@ -4,8 +4,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "agent/login/aws_profile.h"
-#include "agent/login/aws_sign.h"
+#include "agent/login/methods/aws_profile.h"
+#include "agent/login/methods/aws_sign.h"
 #include "common/buf.h"
 #include "common/mem.h"
 #include "common/parse.h"

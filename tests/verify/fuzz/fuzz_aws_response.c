@@ -9,9 +9,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "agent/login/aws_chain.h"
-#include "agent/login/aws_sign.h"
-#include "common/http/http_client.h"
+#include "agent/login/methods/aws_chain.h"
+#include "agent/login/methods/aws_sign.h"
+#include "common/http/client/http_client.h"
 #include "common/json/json.h"
 #include "common/log.h"
 #include "common/loop/loop.h"

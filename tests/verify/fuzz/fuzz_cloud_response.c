@@ -7,9 +7,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "agent/login/azure_token.h"
-#include "agent/login/gcp_token.h"
-#include "common/http/http_client.h"
+#include "agent/login/methods/azure_token.h"
+#include "agent/login/methods/gcp_token.h"
+#include "common/http/client/http_client.h"
 #include "common/json/json.h"
 #include "common/log.h"
 #include "common/loop/loop.h"

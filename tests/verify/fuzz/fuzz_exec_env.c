@@ -1,7 +1,7 @@
 /* tests/verify/fuzz/fuzz_exec_env.c: the environment of `leasekeeper exec`. Input: an -env-format, then one version per line. */
 #include <string.h>
 
-#include "agent/ctl/ctl_exec.h"
+#include "agent/ctl/exec/ctl_exec.h"
 #include "common/json/env_text.h"
 #include "common/mem.h"
 #include "tests/verify/fuzz/fuzz.h"

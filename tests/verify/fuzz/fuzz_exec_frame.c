@@ -1,7 +1,7 @@
 /* tests/verify/fuzz/fuzz_exec_frame.c: the framing of -relay. Input: the client's and the program's turns, separated by "|". */
 #include <string.h>
 
-#include "agent/ctl/ctl_exec_relay.h"
+#include "agent/ctl/exec/ctl_exec_relay.h"
 #include "tests/verify/fuzz/fuzz.h"
 
 /* Single bytes never take the fast path for runs, so this compares the two paths. */

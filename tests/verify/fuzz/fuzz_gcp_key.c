@@ -1,7 +1,7 @@
 /* tests/verify/fuzz/fuzz_gcp_key.c: the JSON key of a Google service account. */
 #include <string.h>
 
-#include "agent/login/gcp_key.h"
+#include "agent/login/methods/gcp_key.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/verify/fuzz/fuzz.h"

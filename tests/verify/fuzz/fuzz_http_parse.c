@@ -2,8 +2,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/http/http_hello.h"
-#include "common/http/http_parse.h"
+#include "common/http/server/http_hello.h"
+#include "common/http/server/http_parse.h"
 #include "tests/verify/fuzz/fuzz.h"
 
 #define TARGET_MAX 512

@@ -10,7 +10,7 @@
 #include "agent/proxy/proxy_rules.h"
 #include "common/buf.h"
 #include "common/encoding.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "tests/verify/fuzz/fuzz.h"

@@ -3,7 +3,7 @@
 
 #include "agent/vault/vault_api.h"
 #include "common/clock.h"
-#include "common/http/http_client.h"
+#include "common/http/client/http_client.h"
 #include "common/secret.h"
 #include "tests/verify/fuzz/fuzz.h"
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "common/client/lk_reply.h"
-#include "common/http/http_server.h"
+#include "common/http/server/http_server.h"
 #include "common/loop/loop.h"
 #include "common/sys/unixsock.h"
 #include "tests/verify/fuzz/fuzz.h"

@@ -8,7 +8,7 @@ import lint
 from scratch_tree import a_tree
 
 INCLUDES = [  # the file, what it includes, the check, is it refused?
-    ("common/x.c", "common/http/http_server.h", lint.check_floors, True),
+    ("common/x.c", "common/http/server/http_server.h", lint.check_floors, True),
     ("common/x.c", "common/buf.h", lint.check_floors, False),
     ("common/http/x.c", "agent/config/config.h", lint.check_floors, True),
     ("agent/rules/x.c", "agent/login/auth.h", lint.check_floors, True),
@@ -31,7 +31,7 @@ INCLUDES = [  # the file, what it includes, the check, is it refused?
     ("agent/output/x.c", "agent/api/socket.h", lint.check_floors, True),
     ("agent/client/x.c", "agent/login/auth.h", lint.check_floors, True),
     ("agent/rules/x.c", "common/json/json.h", lint.check_floors, False),
-    ("common/loop/x.c", "common/http/http_server.h", lint.check_floors, True),
+    ("common/loop/x.c", "common/http/server/http_server.h", lint.check_floors, True),
     ("app/db/x.c", "app/http/exchange.h", lint.check_floors, True),
     ("app/service/x.c", "app/http/exchange.h", lint.check_floors, True),
 ]

@@ -54,8 +54,7 @@ def catchers(patch: Path) -> tuple[list[str], str]:
     if patch.parent.name == "histories":
         return ["sim/test_three_rules"], patch.name.split(".")[0] + "_"
     if patch.parent.name == "promises":
-        program = "unit/" + patch.name.split(".")[0]
-        return [program] if Path(f"tests/{program}.c").exists() else [], ""
+        return [f"unit/{path.stem}" for path in Path("tests/unit").rglob(patch.name.split(".")[0] + ".c")], ""
     prefix = f"rule_{int(patch.name.split('-')[0])}_"
     sources = sorted(Path("tests/sim").glob("test_*.c"))
     return [f"sim/{path.stem}" for path in sources if f"\nstatic void {prefix}" in path.read_text(encoding="utf-8")], prefix

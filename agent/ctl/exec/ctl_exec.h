@@ -1,0 +1,197 @@
+/* agent/ctl/exec/ctl_exec.h: the parts of `leasekeeper exec`: its options, the variables, the child. */
+#ifndef AGENT_CTL_CTL_EXEC_H
+#define AGENT_CTL_CTL_EXEC_H
+
+#include <netinet/in.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+struct secret;
+
+/* --- ctl_exec_options.c --- */
+
+enum exec_on_change { EXEC_UNSET, EXEC_RESTART, EXEC_SIGNAL, EXEC_IGNORE };
+
+struct exec_want { /* one -env, -env-all or placeholder of -env-format */
+        char *variable, *field; /* both NULL: all fields, named as format = "env" does */
+        char *secret;
+        char *before; /* The literal text before a placeholder; NULL: not a placeholder */
+        bool is_url;  /* The value is percent-encoded. */
+};
+
+/*
+ * A placeholder's value is kept as a variable that the program does not get. Its name is this character, a unique number, a colon
+ * and the NAME of -env-format.
+ */
+#define EXEC_PLACEHOLDER '{'
+
+struct exec_format { /* one -env-format */
+        size_t first, end; /* Its placeholders in wants. The text before the first starts with "NAME=". */
+        const char *after; /* borrowed */
+};
+
+#define EXEC_RELAYS_MAX 4
+#define EXEC_CHECK_PORT "port"
+
+struct exec_address { /* one -listen or -relay */
+        const char *text; /* borrowed */
+        char *variable;   /* of -relay; NULL: -listen */
+        union {
+                struct sockaddr any;
+                struct sockaddr_in four;
+                struct sockaddr_in6 six;
+        };
+};
+
+struct exec_options {
+        enum exec_on_change on_change;
+        int signo; /* with EXEC_SIGNAL */
+        int restart_signo;
+        uint64_t restart_delay_usec;
+        uint64_t kill_after_usec;
+        bool is_pristine;
+        bool keeps; /* the program's versions are kept while it runs */
+        bool spares_group; /* -no-kill-group */
+        bool passes_sockets; /* -pass-sockets */
+        bool relays;         /* The addresses are those of -relay. */
+        const char *overlap; /* borrowed: EXEC_CHECK_PORT or [HOST]/PATH; NULL: only one process runs at a time. */
+        struct exec_want *wants;
+        size_t wants_len;
+        struct exec_format *formats;
+        size_t formats_len;
+        struct exec_address *addresses;
+        size_t addresses_len;
+        char *const *command; /* borrowed, NULL-terminated */
+};
+
+/* args: what follows the word exec, NULL-terminated. -EINVAL: ret_error (new) says what is wrong. exec_options_done() it always. */
+int exec_options_read(char *const *args, struct exec_options *ret, char **ret_error);
+void exec_options_done(struct exec_options *o);
+
+/* --- ctl_exec_env.c: the variables, by the secrets that give them --- */
+
+struct exec_env;
+
+struct exec_env *exec_env_new(const struct exec_options *o); /* new; borrows o */
+struct exec_env *exec_env_free(struct exec_env *env);        /* wipes; takes NULL; returns NULL */
+const char *exec_env_secret(const struct exec_env *env, size_t i, uint64_t *ret_version); /* each name once; NULL: no more */
+
+/*
+ * Another version of a secret. -EINVAL: it stays as it was; ret_error (new) says what does not fit, and no value is in it.
+ * -E2BIG: the same, because execve(2) would refuse an environment of that size.
+ * A version that only conflicts with other secrets is tried again whenever one of them changes.
+ */
+int exec_env_take(struct exec_env *env, const char *secret, uint64_t version, const char *data, size_t data_len,
+                  char **ret_error);
+void exec_env_lose(struct exec_env *env, const char *secret); /* its version has ended */
+bool exec_env_is_whole(const struct exec_env *env);           /* is each secret there, and none lost? */
+bool exec_env_has_news(const struct exec_env *env);           /* has a variable changed since exec_env_told()? */
+void exec_env_told(struct exec_env *env);
+void exec_env_set_leased(struct exec_env *env, const char *secret);
+uint64_t exec_env_next_hold(struct exec_env *env, size_t i); /* The replaced lease that the program has, once; or 0. */
+/*
+ * New, NULL-terminated: the inherited entries (borrowed; NULL: none) without those that the service manager meant for us, and the
+ * secrets' variables (borrowed until the next exec_env_take()), which replace inherited ones of the same name.
+ */
+const char **exec_env_list(const struct exec_env *env, char *const *inherited);
+/* Names each inherited variable that -env-all replaces, or that gives the program a Vault token. It prints no value. */
+void exec_env_note_inherited(const struct exec_env *env, char *const *inherited);
+
+/* --- ctl_exec_watch.c --- */
+
+struct exec_watch;
+
+/* Borrows the arguments; *ret is new. It does not wait for the agent. Return: 0, -errno. */
+int exec_watch_open(const char *socket, const struct exec_options *o, struct exec_env *env, struct exec_watch **ret);
+struct exec_watch *exec_watch_free(struct exec_watch *w); /* Call it after the program has exited. Takes and returns NULL. */
+int exec_watch_fd(const struct exec_watch *w);
+/* Puts new versions into the environment. Return: CTL_DONE, or an exit status after printing why the first start is impossible. */
+int exec_watch_read(struct exec_watch *w);
+uint64_t exec_watch_delay_usec(const struct exec_watch *w); /* -restart-delay, limited by the grace periods */
+void exec_watch_started(struct exec_watch *w);  /* A new process has the current versions, so acknowledge them. */
+void exec_watch_draining(struct exec_watch *w); /* The old process is exiting, so hold its replaced leases. */
+void exec_watch_waiting(struct exec_watch *w);  /* No process runs or can start, so end those holds and print the cause. */
+uint64_t exec_watch_due_usec(const struct exec_watch *w); /* When to call exec_watch_waiting() again. */
+
+/* With -overlap, these take the place of exec_watch_started() for a successor. */
+void exec_watch_launched(struct exec_watch *w); /* A second process has the current versions. */
+void exec_watch_failed(struct exec_watch *w);   /* That process will not serve, so its leases need no hold. */
+void exec_watch_switched(struct exec_watch *w); /* That process now serves. */
+void exec_watch_retired(struct exec_watch *w);  /* Its predecessor has exited, so acknowledge the serving versions. */
+enum exec_user { EXEC_PREDECESSOR, EXEC_SERVING, EXEC_SUCCESSOR };
+/* Whether the agent no longer keeps a lease of that process. */
+bool exec_watch_is_refused(const struct exec_watch *w, enum exec_user user);
+/* Tells the agent, for its health, that no process becomes ready. Return: when to call it again. */
+uint64_t exec_watch_report(struct exec_watch *w, bool is_unready);
+
+/* --- ctl_exec_listen.c --- */
+
+#define EXEC_FIRST_SOCKET 3
+
+struct exec_sockets {
+        size_t inherited; /* How many -pass-sockets passes on. They already have their numbers. */
+        int *fds;         /* those of -listen */
+        size_t len;
+};
+
+bool exec_address_read(const char *text, struct exec_address *ret);
+/* Both return CTL_DONE, or CTL_FAILED after printing why. Connections are refused until exec_sockets_listen(). */
+int exec_sockets_open(const struct exec_options *o, struct exec_sockets *s);
+int exec_sockets_listen(const struct exec_options *o, const struct exec_sockets *s);
+void exec_sockets_close(struct exec_sockets *s);
+
+/* --- ctl_exec_child.c --- */
+
+/* Those that are passed on are blocked from now on, and read from *ret_fd. 0, -errno. */
+int exec_signals_open(int *ret_fd, sigset_t *ret_before);
+
+struct exec_child { /* It starts as zeros. */
+        pid_t pid;          /* 0: not running */
+        int code;           /* once it has exited */
+        bool stops_group;   /* It leads a process group, which is stopped with it. */
+        bool has_session;   /* The terminal's signals reach it only through us. */
+        sigset_t forwarded; /* The signals that were passed on to it. */
+
+        /* The processes that it has left in its group. They still use its secrets. */
+        enum { LEFTOVERS_NONE, LEFTOVERS_TERMINATED, LEFTOVERS_KILLED } leftovers;
+        pid_t group;
+        uint64_t deadline_usec; /* of that state */
+};
+
+/* Starts it with the signal mask of before. The environment ends in NULL. 0, -errno of exec(). */
+int exec_child_start(const struct exec_options *o, const struct exec_sockets *sockets, const char *const *environment,
+                     const sigset_t *before, struct exec_child *ret);
+int exec_child_fail(const struct exec_options *o, int err); /* Prints that error. Return: our exit status. */
+/* has_it: it was already sent the signal, or would have got it from our terminal. */
+void exec_child_forward(struct exec_child *c, int signo, bool has_it);
+/* Takes the status of waitpid(), and stops the group if was_stopped is set, or if a forwarded signal has stopped the child. */
+void exec_child_exited(struct exec_child *c, const struct exec_options *o, int status, bool was_stopped);
+void exec_child_check_group(struct exec_child *c, const struct exec_options *o, uint64_t now);
+uint64_t exec_child_due_usec(const struct exec_child *c); /* When to check the group again. */
+bool exec_child_is_gone(const struct exec_child *c);      /* Neither it nor its leftovers run. */
+int exec_timeout_ms(uint64_t due_usec);                   /* for poll() */
+
+/* is_idle: no process runs. is_restarting: the program is exiting for a restart. */
+bool exec_signal_stops(const struct exec_options *o, int signo, int code, bool is_idle, bool is_restarting);
+bool exec_signal_ends(int signo);                  /* us, while there is no child; not what our caller ignored */
+void exec_signals_exit_at_once(bool is_on);        /* for those signals, around a call that blocks */
+bool exec_signal_reached_all(int signo, int code); /* from the terminal's keys: the child has it already */
+void exec_stop_ourselves(void); /* as SIGTSTP does where nothing is done about it; returns when we are continued */
+
+/* --- ctl_exec_supervisor.c --- */
+
+struct exec_context {
+        const struct exec_options *options;
+        struct exec_env *env;
+        struct exec_watch *watch;
+        struct exec_sockets sockets;
+        int signal_fd;
+        sigset_t mask_before;
+};
+
+int exec_supervise(struct exec_context *context); /* Return: our exit status. */
+
+#endif

@@ -1,0 +1,472 @@
+/* agent/ctl/exec/ctl_exec_env.c: the variables that secrets give to a program's environment. */
+#include "agent/ctl/exec/ctl_exec.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/ctl/ctl.h"
+#include "common/json/env_text.h"
+#include "common/mem.h"
+#include "common/parse.h"
+#include "common/secret.h"
+
+#define BLOCK_MAX ((size_t)4 << 20)                    /* beyond what execve(2) takes */
+#define ENTRY_MAX (32 * (size_t)sysconf(_SC_PAGESIZE)) /* the kernel's MAX_ARG_STRLEN */
+#define TOTAL_MAX ((size_t)6 << 20)                    /* the kernel's limit with any stack size */
+#define RESERVE   ((size_t)512)                        /* for a script's interpreter, LISTEN_PID and LISTEN_FDS */
+
+struct giver { /* one secret */
+        const char *name;
+        struct secret *block; /* "NAME=value" strings, each with its NUL; NULL: none came yet */
+        uint64_t version;
+        struct secret *offer; /* A later block that does not fit with the other secrets yet; NULL: none */
+        uint64_t offer_version;
+        uint64_t told_version; /* The program's version; 0 if it needs no hold. */
+        bool is_lost, is_news, is_leased;
+};
+
+struct exec_env {
+        const struct exec_options *options;
+        struct giver *givers;
+        size_t len;
+        struct secret *formatted; /* the block of the -env-format variables */
+        bool is_final;            /* No further process will start, so the size no longer matters. */
+};
+
+static struct giver *find(const struct exec_env *env, const char *name)
+{
+        for (size_t i = 0; i < env->len; i++) {
+                if (strcmp(env->givers[i].name, name) == 0)
+                        return &env->givers[i];
+        }
+        return NULL;
+}
+
+struct exec_env *exec_env_new(const struct exec_options *o)
+{
+        struct exec_env *env = mem_new(sizeof(*env));
+
+        *env = (struct exec_env){.options = o, .givers = mem_array(o->wants_len, sizeof(*env->givers))};
+        for (size_t i = 0; i < o->wants_len; i++) {
+                if (!find(env, o->wants[i].secret))
+                        env->givers[env->len++].name = o->wants[i].secret;
+        }
+        return env;
+}
+
+struct exec_env *exec_env_free(struct exec_env *env)
+{
+        if (!env)
+                return NULL;
+        for (size_t i = 0; i < env->len; i++) {
+                secret_free(env->givers[i].block);
+                secret_free(env->givers[i].offer);
+        }
+        secret_free(env->formatted);
+        mem_free(env->givers);
+        return mem_free(env);
+}
+
+const char *exec_env_secret(const struct exec_env *env, size_t i, uint64_t *ret_version)
+{
+        if (i >= env->len)
+                return NULL;
+        *ret_version = env->givers[i].version;
+        return env->givers[i].name;
+}
+
+/* --- a block --- */
+
+/* entry NULL: the first. Return: borrowed; NULL: no more, or no block. */
+static const char *next_entry(const struct secret *block, const char *entry)
+{
+        size_t len = secret_len(block);
+        const char *start = len ? secret_bytes(block) : NULL;
+
+        entry = entry ? entry + strlen(entry) + 1 : start;
+        return entry && entry < start + len ? entry : NULL;
+}
+
+/* entry: "NAME", or "NAME=" and whatever follows. Return: borrowed; NULL: it is not set. */
+static const char *value_of(const struct secret *block, const char *entry)
+{
+        size_t len = strcspn(entry, "=");
+
+        for (const char *e = next_entry(block, NULL); e; e = next_entry(block, e)) {
+                if (strncmp(e, entry, len) == 0 && e[len] == '=')
+                        return e + len + 1;
+        }
+        return NULL;
+}
+
+static bool has_variable(const struct secret *block, const char *entry)
+{
+        return value_of(block, entry) != NULL;
+}
+
+static int add_variable(struct secret *block, const char *name, struct json_text value, char **ret_error)
+{
+        cleanup_secret struct secret *text = env_text_value(value);
+        cleanup_free char *start = mem_printf("%s=", name);
+        size_t len = secret_len(text);
+
+        if (has_variable(block, start))
+                *ret_error = mem_printf("the variable %s would be set twice", name);
+        else if (len && memchr(secret_bytes(text), '\0', len))
+                *ret_error = mem_printf(
+                        "the value of %s contains a NUL character, which an environment variable cannot hold",
+                        *name == EXEC_PLACEHOLDER ? name + strcspn(name, ":") + 1 : name);
+        else if (secret_append_str(block, start) < 0 || (len && secret_append(block, secret_bytes(text), len) < 0) ||
+                 secret_append(block, "", 1) < 0)
+                *ret_error = mem_strdup("too long for the environment");
+        else
+                return 0;
+        return -EINVAL;
+}
+
+static int add_want(struct secret *block, const struct exec_want *want, struct json_text object, char **ret_error)
+{
+        struct json_text key, value;
+        const char *pos = NULL;
+        int err = 0;
+
+        if (want->field) {
+                if (json_text_find(object, want->field, &value))
+                        return add_variable(block, want->variable, value, ret_error);
+                *ret_error = mem_printf("there is no field %s", want->field);
+                return -EINVAL;
+        }
+        while (err == 0 && json_text_next(object, &pos, &key, &value)) {
+                cleanup_free char *name = env_text_name(key);
+
+                err = add_variable(block, name, value, ret_error);
+        }
+        return err;
+}
+
+static int fill_block(const struct exec_env *env, const char *secret, struct json_text object, struct secret *block,
+                      char **ret_error)
+{
+        int err = 0;
+
+        for (size_t i = 0; i < env->options->wants_len && err == 0; i++) {
+                const struct exec_want *want = &env->options->wants[i];
+
+                if (strcmp(want->secret, secret) == 0)
+                        err = add_want(block, want, object, ret_error);
+        }
+        return err;
+}
+
+static bool is_entry_of(const char *entry, const char *name)
+{
+        return name && strncmp(entry, name, strlen(name)) == 0 && entry[strlen(name)] == '=';
+}
+
+static bool is_port(const struct exec_options *o, const char *entry)
+{
+        for (size_t i = 0; o->relays && i < o->addresses_len; i++) {
+                if (is_entry_of(entry, o->addresses[i].variable))
+                        return true;
+        }
+        return false;
+}
+
+/* The user of one database beside the password of another is worse than no start. */
+static int check_others(const struct exec_env *env, const struct giver *g, const struct secret *block, char **ret_error)
+{
+        for (const char *e = next_entry(block, NULL); e; e = next_entry(block, e)) {
+                if (is_port(env->options, e)) {
+                        *ret_error =
+                                mem_printf("the variable %.*s would also be set by -relay", (int)strcspn(e, "="), e);
+                        return -EINVAL;
+                }
+                for (size_t i = 0; i < env->len; i++) {
+                        if (&env->givers[i] == g || !has_variable(env->givers[i].block, e))
+                                continue;
+                        *ret_error = mem_printf("the variable %.*s would also be set by %s", (int)strcspn(e, "="), e,
+                                                env->givers[i].name);
+                        return -EINVAL;
+                }
+        }
+        return 0;
+}
+
+/* --- the whole environment --- */
+
+/* Only the unreserved characters of RFC 3986 stay, which is right in a user name, a password, a path and a query. */
+static bool append_value(struct secret *block, const char *value, bool is_url)
+{
+        static const char hex[] = "0123456789ABCDEF";
+        bool fits = true;
+
+        for (; value && *value && fits; value++) {
+                if (!is_url || *value == '~' || parse_is_name(value, 1))
+                        fits = secret_append(block, value, 1) == 0;
+                else
+                        fits = secret_append(block, "%", 1) == 0 &&
+                               secret_append(block, &hex[(unsigned char)*value >> 4], 1) == 0 &&
+                               secret_append(block, &hex[*value & 15], 1) == 0;
+        }
+        return fits;
+}
+
+/* A secret that has not arrived counts as empty. The program is not started without it. */
+static int add_format(const struct exec_env *env, const struct exec_format *f, char **ret_error)
+{
+        const struct exec_want *wants = env->options->wants;
+        const char *start = wants[f->first].before;
+        bool fits = true;
+
+        if (has_variable(env->formatted, start)) {
+                *ret_error = mem_printf("the variable %.*s would be set twice", (int)strcspn(start, "="), start);
+                return -EINVAL;
+        }
+        for (const struct exec_want *w = wants + f->first; w < wants + f->end && fits; w++)
+                fits = secret_append_str(env->formatted, w->before) == 0 &&
+                       append_value(env->formatted, value_of(find(env, w->secret)->block, w->variable), w->is_url);
+        if (fits && secret_append(env->formatted, f->after, strlen(f->after) + 1) == 0)
+                return 0;
+        *ret_error = mem_strdup("too long for the environment");
+        return -EINVAL;
+}
+
+/* Return: an upper bound on what starting the program adds. The kernel stores its path, and a script's path twice. */
+static size_t launch_size(const struct exec_options *o)
+{
+        const char *path = getenv("PATH"), *names = o->is_pristine ? getenv("LISTEN_FDNAMES") : NULL;
+        size_t longest = 0;
+
+        for (; path && *path; path += strspn(path, ":")) {
+                size_t len = strcspn(path, ":");
+
+                longest = len > longest ? len : longest;
+                path += len;
+        }
+        return RESERVE + 2 * (longest + strlen(o->command[0])) + (names ? strlen(names) : 0);
+}
+
+/* As execve(2) counts: the arguments, the inherited variables and the pointers too. */
+static int check_size(const struct exec_env *env, char **ret_error)
+{
+        cleanup_free const char **list = exec_env_list(env, env->options->is_pristine ? NULL : environ);
+        size_t total = launch_size(env->options), limit = (size_t)sysconf(_SC_ARG_MAX);
+
+        if (limit > TOTAL_MAX)
+                limit = TOTAL_MAX;
+        for (char *const *word = env->options->command; *word; word++)
+                total += strlen(*word) + 1 + sizeof(*word);
+        for (const char **e = list; *e; e++) {
+                if (strlen(*e) >= ENTRY_MAX) {
+                        *ret_error = mem_printf("the value of %.*s is too long for the environment",
+                                                (int)strcspn(*e, "="), *e);
+                        return -E2BIG;
+                }
+                total += strlen(*e) + 1 + sizeof(*e);
+        }
+        if (total <= limit)
+                return 0;
+        *ret_error = mem_printf("the environment would exceed the limit of %zu bytes", limit);
+        return -E2BIG;
+}
+
+/* Adopts one secret's offer, or with NULL all offers, if the resulting environment is valid. */
+static int try_offers(struct exec_env *env, const struct giver *only, char **ret_error)
+{
+        cleanup_free struct giver *givers = mem_array(env->len, sizeof(*givers));
+        cleanup_secret struct secret *formatted = secret_new(BLOCK_MAX);
+        const struct exec_env trial = {
+                .options = env->options, .givers = givers, .len = env->len, .formatted = formatted};
+        int err = 0;
+
+        for (size_t i = 0; i < env->len; i++) {
+                givers[i] = env->givers[i];
+                if (givers[i].offer && (!only || only == &env->givers[i]))
+                        givers[i].block = givers[i].offer;
+                else
+                        givers[i].offer = NULL;
+        }
+        for (size_t i = 0; i < env->len && err == 0; i++)
+                err = check_others(&trial, &givers[i], givers[i].offer, ret_error);
+        for (size_t i = 0; i < env->options->formats_len && err == 0; i++)
+                err = add_format(&trial, &env->options->formats[i], ret_error);
+        err = err ? err : check_others(&trial, NULL, formatted, ret_error);
+        if (err == 0 && !env->is_final)
+                err = check_size(&trial, ret_error);
+        if (err < 0)
+                return err;
+        for (struct giver *g = env->givers; g < env->givers + env->len; g++) {
+                if (!givers[g - env->givers].offer)
+                        continue;
+                g->is_news = g->is_news || !g->block || !secret_equal(g->block, g->offer);
+                g->is_lost = false;
+                g->version = g->offer_version;
+                if (!g->is_news)
+                        g->told_version = g->version;
+                secret_replace(&g->block, g->offer);
+                g->offer = NULL;
+        }
+        secret_replace(&env->formatted, secret_ref(formatted));
+        return 0;
+}
+
+/* Offers may fit only together, as when two secrets swap a key. One that never fits must not block the others. */
+static bool adopt_more(struct exec_env *env)
+{
+        for (const struct giver *g = env->givers; g < env->givers + env->len; g++) {
+                cleanup_free char *together = NULL, *alone = NULL;
+
+                if (g->offer && (try_offers(env, NULL, &together) == 0 || try_offers(env, g, &alone) == 0))
+                        return true;
+        }
+        return false;
+}
+
+int exec_env_take(struct exec_env *env, const char *secret, uint64_t version, const char *data, size_t data_len,
+                  char **ret_error)
+{
+        struct giver *g = find(env, secret);
+        cleanup_secret struct secret *block = secret_new(BLOCK_MAX);
+        struct json_text object = {0};
+        char unused[1];
+        int err;
+
+        (void)json_text_read(data, data_len, &object, unused, 0); /* the library has read it */
+        err = fill_block(env, secret, object, block, ret_error);
+        secret_replace(&g->offer, err == 0 ? secret_ref(block) : NULL);
+        g->offer_version = version;
+        while (adopt_more(env))
+                continue;
+        return g->offer ? try_offers(env, g, ret_error) : err;
+}
+
+/* --- all of them --- */
+
+void exec_env_lose(struct exec_env *env, const char *secret)
+{
+        struct giver *g = find(env, secret);
+
+        g->is_lost = true;
+        g->offer = secret_free(g->offer);
+        if (g->told_version == g->version)
+                g->told_version = 0;
+}
+
+void exec_env_set_leased(struct exec_env *env, const char *secret)
+{
+        find(env, secret)->is_leased = true;
+}
+
+uint64_t exec_env_next_hold(struct exec_env *env, size_t i)
+{
+        struct giver *g = &env->givers[i];
+        uint64_t version = g->told_version;
+
+        if (!g->is_leased || !g->is_news)
+                return 0;
+        g->told_version = 0;
+        return version;
+}
+
+bool exec_env_is_whole(const struct exec_env *env)
+{
+        for (size_t i = 0; i < env->len; i++) {
+                if (!env->givers[i].block || env->givers[i].is_lost)
+                        return false;
+        }
+        return true;
+}
+
+bool exec_env_has_news(const struct exec_env *env)
+{
+        for (size_t i = 0; i < env->len; i++) {
+                if (env->givers[i].is_news)
+                        return true;
+        }
+        return false;
+}
+
+void exec_env_told(struct exec_env *env)
+{
+        env->is_final = env->options->on_change != EXEC_RESTART;
+        for (size_t i = 0; i < env->len; i++) {
+                env->givers[i].is_news = false;
+                env->givers[i].told_version = env->givers[i].version;
+        }
+}
+
+static bool is_given(const struct exec_env *env, const char *entry)
+{
+        for (size_t i = 0; i < env->len; i++) {
+                if (has_variable(env->givers[i].block, entry))
+                        return true;
+        }
+        return has_variable(env->formatted, entry) || is_port(env->options, entry);
+}
+
+/* The service manager's words to us: the program must not speak in our name, nor answer for our watchdog. */
+static bool is_ours(const char *entry)
+{
+        return strncmp(entry, "NOTIFY_SOCKET=", 14) == 0 || strncmp(entry, "WATCHDOG_USEC=", 14) == 0 ||
+               strncmp(entry, "WATCHDOG_PID=", 13) == 0;
+}
+
+static void add_to(const char ***list, size_t *len, const char *entry)
+{
+        *list = mem_resize(*list, *len + 1, sizeof(**list));
+        (*list)[(*len)++] = entry;
+}
+
+const char **exec_env_list(const struct exec_env *env, char *const *inherited)
+{
+        const char **list = NULL;
+        size_t len = 0;
+
+        for (; inherited && *inherited; inherited++) {
+                if (!is_ours(*inherited) && !is_given(env, *inherited))
+                        add_to(&list, &len, *inherited);
+        }
+        for (size_t i = 0; i <= env->len; i++) {
+                const struct secret *block = i < env->len ? env->givers[i].block : env->formatted;
+
+                for (const char *e = next_entry(block, NULL); e; e = next_entry(block, e)) {
+                        if (*e != EXEC_PLACEHOLDER)
+                                add_to(&list, &len, e);
+                }
+        }
+        add_to(&list, &len, NULL);
+        return list;
+}
+
+/* Return: borrowed: the secret whose -env-all sets that variable, or NULL. */
+static const char *implicit_giver(const struct exec_env *env, const char *entry)
+{
+        for (size_t i = 0; i < env->options->wants_len; i++) {
+                if (is_entry_of(entry, env->options->wants[i].variable))
+                        return NULL;
+        }
+        for (size_t i = 0; i < env->len; i++) {
+                if (has_variable(env->givers[i].block, entry))
+                        return env->givers[i].name;
+        }
+        return NULL;
+}
+
+void exec_env_note_inherited(const struct exec_env *env, char *const *inherited)
+{
+        for (; inherited && *inherited; inherited++) {
+                const char *entry = *inherited, *secret = implicit_giver(env, entry);
+                int len = (int)strcspn(entry, "=");
+                bool is_token = (is_entry_of(entry, "VAULT_TOKEN") || is_entry_of(entry, "BAO_TOKEN")) &&
+                                entry[len + 1] && strcmp(entry + len + 1, "leasekeeper-placeholder") != 0;
+
+                if (secret)
+                        ctl_note("-env-all %s replaces the inherited variable %.*s; use -env to choose the names",
+                                 secret, len, entry);
+                else if (is_token && !is_given(env, entry))
+                        ctl_note("%s inherits %.*s; unset it unless the program needs that token",
+                                 env->options->command[0], len, entry);
+        }
+}

@@ -1,0 +1,314 @@
+/* agent/ctl/exec/ctl_exec_options.c: the options of `leasekeeper exec`. */
+#include "agent/ctl/exec/ctl_exec.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <string.h>
+
+#include "agent/ctl/ctl.h"
+#include "common/clock.h"
+#include "common/json/env_text.h"
+#include "common/mem.h"
+#include "common/parse.h"
+
+#define RESTART_DELAY_USEC (2 * USEC_PER_SEC)
+#define KILL_AFTER_USEC    (30 * USEC_PER_SEC)
+#define ENCODING_LEN       5 /* of ":url}" and ":raw}" */
+
+enum {
+        ON_CHANGE = 1,
+        KILL_AFTER,
+        ENV,
+        ENV_ALL,
+        PRISTINE,
+        KEEP,
+        NO_KILL_GROUP,
+        RESTART_SIGNAL,
+        RESTART_DELAY,
+        LISTEN,
+        PASS_SOCKETS,
+        ENV_FORMAT,
+        RELAY,
+        OVERLAP
+};
+
+static const struct option options[] = {
+        {"on-change", required_argument, NULL, ON_CHANGE},
+        {"kill-after", required_argument, NULL, KILL_AFTER},
+        {"env", required_argument, NULL, ENV},
+        {"env-all", required_argument, NULL, ENV_ALL},
+        {"pristine", no_argument, NULL, PRISTINE},
+        {"keep", no_argument, NULL, KEEP},
+        {"no-kill-group", no_argument, NULL, NO_KILL_GROUP},
+        {"restart-signal", required_argument, NULL, RESTART_SIGNAL},
+        {"restart-delay", required_argument, NULL, RESTART_DELAY},
+        {"listen", required_argument, NULL, LISTEN},
+        {"pass-sockets", no_argument, NULL, PASS_SOCKETS},
+        {"env-format", required_argument, NULL, ENV_FORMAT},
+        {"relay", required_argument, NULL, RELAY},
+        {"overlap", required_argument, NULL, OVERLAP},
+        {0},
+};
+
+static int refuse(char **ret_error, char *error)
+{
+        *ret_error = error;
+        return -EINVAL;
+}
+
+static int read_on_change(struct exec_options *o, const char *value, char **ret_error)
+{
+        if (strcmp(value, "restart") == 0) {
+                o->on_change = EXEC_RESTART;
+        } else if (strcmp(value, "ignore") == 0) {
+                o->on_change = EXEC_IGNORE;
+        } else if (strncmp(value, "signal:", 7) == 0) {
+                o->on_change = EXEC_SIGNAL;
+                o->signo = parse_signal(value + 7);
+                if (o->signo == 0)
+                        return refuse(ret_error, mem_printf("unknown signal %s", value + 7));
+        } else {
+                return refuse(ret_error, mem_printf("-on-change takes restart, signal:NAME or ignore, not %s", value));
+        }
+        return 0;
+}
+
+static void add_want(struct exec_options *o, char *variable, char *secret, char *field)
+{
+        o->wants = mem_resize(o->wants, o->wants_len + 1, sizeof(*o->wants));
+        o->wants[o->wants_len++] = (struct exec_want){.variable = variable, .field = field, .secret = secret};
+}
+
+/* NAME=SECRET.FIELD. A secret's name may hold a dot, as a field may; the first one counts, for the fields are Vault's to name. */
+static int read_env(struct exec_options *o, const char *value, char **ret_error)
+{
+        const char *secret = strchr(value, '='), *field = secret ? strchr(secret, '.') : NULL;
+        cleanup_free char *variable = secret ? mem_strndup(value, (size_t)(secret - value)) : NULL;
+
+        if (!field || !field[1] || !parse_is_name(secret + 1, (size_t)(field - secret - 1)))
+                return refuse(ret_error, mem_printf("-env takes NAME=SECRET.FIELD, not %s", value));
+        if (!env_text_is_name(variable))
+                return refuse(ret_error, mem_printf("\"%s\" is not a valid variable name", variable));
+        add_want(o, variable, mem_strndup(secret + 1, (size_t)(field - secret - 1)), mem_strdup(field + 1));
+        variable = NULL;
+        return 0;
+}
+
+/* Only a brace before "NAME." or "NAME:" counts, so that JSON and ODBC strings need no escapes. */
+static const char *next_placeholder(const char *text)
+{
+        for (; (text = strchr(text, '{')); text++) {
+                size_t len = strcspn(text + 1, ".:");
+
+                if (text[1 + len] && parse_is_name(text + 1, len))
+                        break;
+        }
+        return text;
+}
+
+static int refuse_placeholder(const char *text, size_t len, char **ret_error)
+{
+        return refuse(ret_error, mem_printf("-env-format takes {SECRET.FIELD:url} or {SECRET.FIELD:raw}, not %.*s",
+                                            (int)len, text));
+}
+
+/* The encoding has no default, because most passwords would hide the wrong choice. */
+static bool is_encoding(const char *text)
+{
+        return strncmp(text, ":url}", ENCODING_LEN) == 0 || strncmp(text, ":raw}", ENCODING_LEN) == 0;
+}
+
+/* The end of a placeholder in literal text means that its start is mistyped. */
+static int check_literal(const char *text, const char *end, char **ret_error)
+{
+        for (const char *c = text; c < end; c++) {
+                if (*c == '{')
+                        text = c;
+                if (is_encoding(c))
+                        return refuse_placeholder(text, (size_t)(c - text) + ENCODING_LEN, ret_error);
+        }
+        return 0;
+}
+
+/* Takes the literal text at *pos and the placeholder at open, and moves *pos past both. */
+static int read_placeholder(struct exec_options *o, const char *variable, const char **pos, const char *open,
+                            char **ret_error)
+{
+        const char *dot = open + strcspn(open, ".:"), *close = dot + strcspn(dot, "{}");
+        const char *end = *close == '}' ? close + 1 : close, *encoding;
+
+        if (check_literal(*pos, open, ret_error) < 0)
+                return -EINVAL;
+        if (*dot != '.' || end - (dot + 1) <= ENCODING_LEN || !is_encoding(end - ENCODING_LEN))
+                return refuse_placeholder(open, (size_t)(end - open), ret_error);
+        if (open > *pos && open[-1] == '$')
+                ctl_note("-env-format: the $ before %.*s becomes part of %s; a placeholder needs none",
+                         (int)(end - open), open, variable);
+        encoding = end - ENCODING_LEN;
+        add_want(o, mem_printf("%c%zu:%s", EXEC_PLACEHOLDER, o->wants_len, variable),
+                 mem_strndup(open + 1, (size_t)(dot - open - 1)), mem_strndup(dot + 1, (size_t)(encoding - dot - 1)));
+        o->wants[o->wants_len - 1].before = mem_strndup(*pos, (size_t)(open - *pos));
+        o->wants[o->wants_len - 1].is_url = strncmp(encoding, ":url}", ENCODING_LEN) == 0;
+        *pos = end;
+        return 0;
+}
+
+static int read_env_format(struct exec_options *o, const char *value, char **ret_error)
+{
+        cleanup_free char *variable = mem_strndup(value, strcspn(value, "="));
+        size_t first = o->wants_len;
+        const char *open;
+
+        if (!strchr(value, '=') || !next_placeholder(value))
+                return refuse(ret_error, mem_strdup("-env-format takes NAME=TEXT, with {SECRET.FIELD:url} or "
+                                                    "{SECRET.FIELD:raw} in TEXT"));
+        if (!env_text_is_name(variable))
+                return refuse(ret_error, mem_printf("\"%s\" is not a valid variable name", variable));
+        while ((open = next_placeholder(value))) {
+                if (read_placeholder(o, variable, &value, open, ret_error) < 0)
+                        return -EINVAL;
+        }
+        o->formats = mem_resize(o->formats, o->formats_len + 1, sizeof(*o->formats));
+        o->formats[o->formats_len++] = (struct exec_format){.first = first, .end = o->wants_len, .after = value};
+        return check_literal(value, value + strlen(value), ret_error);
+}
+
+static struct exec_address *add_address(struct exec_options *o, char *variable)
+{
+        o->addresses = mem_resize(o->addresses, o->addresses_len + 1, sizeof(*o->addresses));
+        o->addresses[o->addresses_len] = (struct exec_address){.variable = variable};
+        return &o->addresses[o->addresses_len++];
+}
+
+static int read_relay(struct exec_options *o, const char *value, char **ret_error)
+{
+        size_t len = strcspn(value, "=");
+        struct exec_address *a = add_address(o, mem_strndup(value, len));
+
+        o->relays = true;
+        if (!value[len] || !env_text_is_name(a->variable) || !exec_address_read(value + len + 1, a))
+                return refuse(ret_error,
+                              mem_printf("-relay takes NAME=IP:PORT, such as PORT=0.0.0.0:8000, not %s", value));
+        /* The program would see a remote IPv6 client as 127.0.0.1, and might trust it. */
+        if (a->any.sa_family == AF_INET6 && !IN6_IS_ADDR_LOOPBACK(&a->six.sin6_addr))
+                return refuse(ret_error, mem_printf("-relay takes an IPv4 address or [::1], not %s", a->text));
+        for (const struct exec_address *other = o->addresses; other < a; other++) {
+                if (other->variable && strcmp(other->variable, a->variable) == 0)
+                        return refuse(ret_error, mem_printf("the variable %s would be set twice", a->variable));
+        }
+        return 0;
+}
+
+static int read_overlap(struct exec_options *o, const char *value, char **ret_error)
+{
+        const char *path = strchr(value, '/');
+        bool is_url = path && path > value && path[-1] == ':';
+        bool is_valid = strcmp(value, EXEC_CHECK_PORT) == 0 || (path && !is_url);
+
+        for (const char *c = value; *c; c++)
+                is_valid = is_valid && *c > ' ' && *c <= '~';
+        o->overlap = value;
+        return is_valid ? 0 : refuse(ret_error, mem_printf("-overlap takes /PATH, HOST/PATH or port, not %s", value));
+}
+
+static int check_relay(const struct exec_options *o, char **ret_error)
+{
+        bool listens = o->passes_sockets;
+
+        if (!o->relays && o->overlap)
+                return refuse(ret_error, mem_strdup("-overlap requires -relay"));
+        if (!o->relays)
+                return 0;
+        for (size_t i = 0; i < o->addresses_len; i++)
+                listens = listens || !o->addresses[i].variable;
+        if (listens || o->keeps || o->on_change != EXEC_RESTART)
+                return refuse(ret_error, mem_strdup("-relay cannot be combined with -listen, -pass-sockets, -keep, "
+                                                    "or an -on-change other than restart"));
+        if (o->addresses_len > EXEC_RELAYS_MAX)
+                return refuse(ret_error, mem_printf("-relay can be given at most %d times", EXEC_RELAYS_MAX));
+        return 0;
+}
+
+static int read_listen(struct exec_options *o, const char *value, char **ret_error)
+{
+        if (exec_address_read(value, add_address(o, NULL)))
+                return 0;
+        return refuse(ret_error,
+                      mem_printf("-listen takes IP:PORT, such as 0.0.0.0:8000 or [::1]:8000, not %s", value));
+}
+
+static int read_value(struct exec_options *o, int which, const char *value, char **ret_error)
+{
+        switch (which) {
+        case ON_CHANGE: return read_on_change(o, value, ret_error);
+        case KILL_AFTER:
+                if (parse_duration(value, &o->kill_after_usec) < 0)
+                        return refuse(ret_error, mem_printf("-kill-after takes a duration such as 30s, not %s", value));
+                return 0;
+        case RESTART_DELAY:
+                if (parse_duration(value, &o->restart_delay_usec) < 0)
+                        return refuse(ret_error,
+                                      mem_printf("-restart-delay takes a duration such as 2s or 0, not %s", value));
+                return 0;
+        case RESTART_SIGNAL:
+                o->restart_signo = parse_signal(value);
+                if (o->restart_signo == SIGSTOP)
+                        ctl_note("-restart-signal STOP only freezes the program, until -kill-after has passed");
+                return o->restart_signo ? 0 : refuse(ret_error, mem_printf("unknown signal %s", value));
+        case PRISTINE: o->is_pristine = true; return 0;
+        case KEEP: o->keeps = true; return 0;
+        case NO_KILL_GROUP: o->spares_group = true; return 0;
+        case PASS_SOCKETS: o->passes_sockets = true; return 0;
+        case LISTEN: return read_listen(o, value, ret_error);
+        case RELAY: return read_relay(o, value, ret_error);
+        case OVERLAP: return read_overlap(o, value, ret_error);
+        case ENV_FORMAT: return read_env_format(o, value, ret_error);
+        case ENV: return read_env(o, value, ret_error);
+        default:
+                if (!parse_is_name(value, strlen(value)))
+                        return refuse(ret_error, mem_printf("-env-all takes the name of a secret, not %s", value));
+                add_want(o, NULL, mem_strdup(value), NULL);
+                return 0;
+        }
+}
+
+int exec_options_read(char *const *args, struct exec_options *ret, char **ret_error)
+{
+        *ret = (struct exec_options){
+                .kill_after_usec = KILL_AFTER_USEC, .restart_signo = SIGTERM, .restart_delay_usec = RESTART_DELAY_USEC};
+        while (*args && strcmp(*args, "--") != 0) {
+                const char *value = NULL;
+                int option = ctl_take_option(&args, options, &value);
+
+                if (option < 0)
+                        return refuse(ret_error, mem_printf("%s requires a value", *args));
+                if (option == 0)
+                        return refuse(ret_error, mem_printf("exec has no option %s; put -- before the program", *args));
+                if (read_value(ret, option, value, ret_error) < 0)
+                        return -EINVAL;
+        }
+        if (!args[0] || !args[1])
+                return refuse(ret_error, mem_strdup("exec requires -- followed by a program"));
+        if (ret->wants_len == 0)
+                return refuse(ret_error, mem_strdup("exec requires at least one -env, -env-all or -env-format"));
+        if (ret->on_change == EXEC_UNSET)
+                ret->on_change = ret->keeps ? EXEC_IGNORE : EXEC_RESTART;
+        ret->command = args + 1;
+        return check_relay(ret, ret_error);
+}
+
+void exec_options_done(struct exec_options *o)
+{
+        for (size_t i = 0; i < o->wants_len; i++) {
+                mem_free(o->wants[i].variable);
+                mem_free(o->wants[i].secret);
+                mem_free(o->wants[i].field);
+                mem_free(o->wants[i].before);
+        }
+        for (size_t i = 0; i < o->addresses_len; i++)
+                mem_free(o->addresses[i].variable);
+        o->wants = mem_free(o->wants);
+        o->formats = mem_free(o->formats);
+        o->addresses = mem_free(o->addresses);
+        o->wants_len = o->formats_len = o->addresses_len = 0;
+}

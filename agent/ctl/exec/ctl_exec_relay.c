@@ -1,0 +1,452 @@
+/* agent/ctl/exec/ctl_exec_relay.c: -relay: copies bytes between the public ports and the loopback ports of one process. */
+#include "agent/ctl/exec/ctl_exec_relay.h"
+
+#include <errno.h>
+#include <netinet/tcp.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/queue.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "agent/ctl/ctl.h"
+#include "common/clock.h"
+#include "common/mem.h"
+
+#define OWN_FDS     64 /* The relay leaves these for the agent's socket, the probe and the ports. */
+#define CHUNK       ((size_t)64 << 10)
+#define TURNS       16                  /* Chunks that one connection may copy before the others get their turn. */
+#define LINGER_USEC (30 * USEC_PER_SEC) /* How long a client may stay after the program has closed its end. */
+#define SWEEP_USEC  USEC_PER_SEC
+#define WARN_USEC   (60 * USEC_PER_SEC)
+/* The idle timeout of a connection that has no process. It outlasts those of common proxies. */
+#define DETACHED_USEC (120 * USEC_PER_SEC)
+/* If the program's listen queue is full, the kernel would try again only after a second. */
+#define REDIAL_USEC (10 * USEC_PER_MSEC)
+
+enum { CLIENT = EXEC_CLIENT, PROGRAM = EXEC_PROGRAM };
+
+/* What epoll has reported about one side of a link. It saves the reads that would find nothing. */
+struct side {
+        struct link *link;
+        bool is_readable;
+        bool hides_more; /* A short read may be followed by an end, an error or urgent data, without another event. */
+};
+
+struct link {
+        LIST_ENTRY(link) entry;
+        TAILQ_ENTRY(link) in_line;
+        enum {
+                LINK_DETACHED, /* It is idle and has no process. */
+                LINK_WAITING,  /* It is in its port's line. Only the first one is being connected. */
+                LINK_RELAYING,
+        } state;
+        int fds[2];
+        struct side sides[2];
+        bool has_ended[2]; /* Nothing more is read from that side. */
+        struct exec_dialog dialog;
+        size_t port; /* the index of its -relay */
+        unsigned process;
+        uint64_t close_usec;
+};
+
+struct exec_relay {
+        const struct exec_sockets *sockets;
+        int epoll_fd;
+        LIST_HEAD(, link) links;
+        size_t len, max_len;
+        TAILQ_HEAD(, link) lines[EXEC_RELAYS_MAX];
+        uint64_t redial_usec[EXEC_RELAYS_MAX];
+        const struct exec_ports *target; /* NULL: new connections wait in the kernel's queue. */
+        bool is_out_of_sockets;
+        uint64_t sweep_usec, warn_usec;
+        struct rlimit inherited_limit;
+};
+
+/* --- one connection --- */
+
+static void forget(const struct exec_relay *r, struct link *l, int side)
+{
+        if (l->fds[side] < 0)
+                return;
+        (void)epoll_ctl(r->epoll_fd, EPOLL_CTL_DEL, l->fds[side], NULL); /* A starting child may still share it. */
+        close(l->fds[side]);
+        l->fds[side] = -1;
+}
+
+/* After a failure, a reset tells the other side that it may not have received everything. */
+static void link_free(struct exec_relay *r, struct link *l, bool has_failed)
+{
+        const struct linger reset = {.l_onoff = 1};
+
+        for (int side = CLIENT; side <= PROGRAM; side++) {
+                if (has_failed && l->fds[side] >= 0)
+                        (void)setsockopt(l->fds[side], SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+                forget(r, l, side);
+        }
+        if (l->state == LINK_WAITING)
+                TAILQ_REMOVE(&r->lines[l->port], l, in_line);
+        LIST_REMOVE(l, entry);
+        r->len--;
+        mem_free(l);
+}
+
+static int watch(const struct exec_relay *r, struct link *l, int side, int operation)
+{
+        struct epoll_event e = {.events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLPRI | EPOLLET,
+                                .data.ptr = &l->sides[side]};
+
+        l->sides[side] = (struct side){.link = l, .is_readable = true};
+        return epoll_ctl(r->epoll_fd, operation, l->fds[side], &e);
+}
+
+/* Programs trust 127.0.0.1, so connect from the address that the client has called. The only IPv6 address is ::1. */
+static int bind_source(const struct link *l)
+{
+        struct exec_address called = {0};
+        socklen_t len = sizeof(called.six);
+        int on = 1;
+
+        if (getsockname(l->fds[CLIENT], &called.any, &len) < 0)
+                return -1;
+        if (called.any.sa_family != AF_INET || called.four.sin_addr.s_addr == htonl(INADDR_LOOPBACK))
+                return 0;
+        called.four.sin_port = 0;
+        (void)setsockopt(l->fds[PROGRAM], IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
+        return bind(l->fds[PROGRAM], &called.any, sizeof(called.four));
+}
+
+/* Return: 0, -errno. */
+static int dial(const struct exec_relay *r, struct link *l)
+{
+        const struct sockaddr_in *to = &r->target->addresses[l->port];
+        int on = 1;
+
+        forget(r, l, PROGRAM);
+        l->process = r->target->process;
+        l->fds[PROGRAM] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+        if (l->fds[PROGRAM] < 0 || setsockopt(l->fds[PROGRAM], IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) < 0 ||
+            bind_source(l) < 0)
+                return -errno;
+        if (connect(l->fds[PROGRAM], (const struct sockaddr *)to, sizeof(*to)) < 0 && errno != EINPROGRESS)
+                return errno == EADDRNOTAVAIL ? -ENOBUFS : -errno; /* The source ports have run out. */
+        return watch(r, l, PROGRAM, EPOLL_CTL_ADD) < 0 ? -errno : 0;
+}
+
+static bool is_shortage(int err)
+{
+        return err == -EMFILE || err == -ENFILE || err == -ENOMEM || err == -ENOBUFS || err == -ENOSPC;
+}
+
+static void warn_of_shortage(struct exec_relay *r, int err)
+{
+        uint64_t now = clock_boottime_usec();
+
+        if (now < r->warn_usec)
+                return;
+        r->warn_usec = now + WARN_USEC;
+        ctl_note("-relay has %zu connections, and further ones must wait: %s", r->len, strerror(-err));
+}
+
+/* A refusal counts too. The first read reports it. */
+static bool is_answered(const struct link *l)
+{
+        struct pollfd p = {.fd = l->fds[PROGRAM], .events = POLLOUT};
+
+        return poll(&p, 1, 0) == 1;
+}
+
+static bool is_served(const struct exec_relay *r, size_t port)
+{
+        return r->target && !r->target->is_pending[port];
+}
+
+static void get_in_line(struct exec_relay *r, struct link *l)
+{
+        l->state = LINK_WAITING;
+        l->close_usec = USEC_NEVER;
+        TAILQ_INSERT_TAIL(&r->lines[l->port], l, in_line);
+}
+
+/* An idle connection leaves a process that is being replaced. Before the first byte, the client may be waiting for a greeting. */
+static void detach_if_due(struct exec_relay *r, struct link *l)
+{
+        if ((r->target && r->target->process == l->process) || l->has_ended[CLIENT] || l->has_ended[PROGRAM] ||
+            !exec_dialog_is_idle(&l->dialog))
+                return;
+        forget(r, l, PROGRAM);
+        l->state = LINK_DETACHED;
+        l->close_usec = clock_boottime_usec() + DETACHED_USEC;
+        if (!l->dialog.has_begun)
+                get_in_line(r, l);
+}
+
+/* Bytes leave the source only after the destination has taken them, so a connection needs no buffer. Return: false: it has failed. */
+static bool pump(const struct exec_relay *r, struct link *l, int from)
+{
+        static char chunk[CHUNK];
+        struct side *s = &l->sides[from];
+
+        for (int turn = 0; s->is_readable && !l->has_ended[from]; turn++) {
+                ssize_t n, len;
+
+                if (turn == TURNS)
+                        return watch(r, l, from, EPOLL_CTL_MOD) == 0; /* That reports the rest again. */
+                len = recv(l->fds[from], chunk, sizeof(chunk), MSG_PEEK);
+                if (len < 0) {
+                        s->is_readable = false;
+                        return errno == EAGAIN;
+                }
+                if (len == 0) {
+                        l->has_ended[from] = true;
+                        (void)shutdown(l->fds[!from], SHUT_WR);
+                        break;
+                }
+                n = send(l->fds[!from], chunk, (size_t)len, MSG_NOSIGNAL);
+                if (n < 0 && errno == EAGAIN)
+                        break;
+                if (n < 0) { /* A program may answer and close before it has read the request, so its side goes on. */
+                        l->has_ended[from] = true;
+                        return from == CLIENT;
+                }
+                exec_dialog_follow(&l->dialog, from, chunk, (size_t)n);
+                (void)recv(l->fds[from], chunk, (size_t)n, MSG_TRUNC);
+                s->is_readable = n < len || (size_t)len == sizeof(chunk) || s->hides_more;
+        }
+        return true;
+}
+
+static void await_request(struct exec_relay *r, struct link *l)
+{
+        char byte;
+        ssize_t n = recv(l->fds[CLIENT], &byte, 1, MSG_PEEK);
+
+        if (n > 0)
+                get_in_line(r, l);
+        else if (n == 0 || errno != EAGAIN)
+                link_free(r, l, false);
+}
+
+/* The order matters: the next request must not go to a process that has just finished its last response. */
+static void serve(struct exec_relay *r, struct link *l)
+{
+        bool is_sound = l->state != LINK_RELAYING || pump(r, l, PROGRAM);
+
+        if (is_sound && l->state == LINK_RELAYING)
+                detach_if_due(r, l);
+        if (l->state == LINK_DETACHED)
+                await_request(r, l);
+        else if (l->state == LINK_WAITING)
+                return;
+        else if (!is_sound || !pump(r, l, CLIENT))
+                link_free(r, l, true);
+        else if (l->has_ended[CLIENT] && l->has_ended[PROGRAM])
+                link_free(r, l, false);
+        else if (l->has_ended[PROGRAM] && l->close_usec == USEC_NEVER)
+                l->close_usec = clock_boottime_usec() + LINGER_USEC;
+        else
+                detach_if_due(r, l); /* The request may have ended after its response. */
+}
+
+/* One at a time, so that held connections do not overrun a short listen queue. */
+static void advance_line(struct exec_relay *r, size_t port, uint64_t now)
+{
+        struct link *l;
+
+        while (is_served(r, port) && (l = TAILQ_FIRST(&r->lines[port]))) {
+                if (l->fds[PROGRAM] < 0 || (now >= r->redial_usec[port] && !is_answered(l))) {
+                        int err = dial(r, l);
+
+                        r->redial_usec[port] = now + REDIAL_USEC;
+                        if (is_shortage(err)) {
+                                forget(r, l, PROGRAM);
+                                warn_of_shortage(r, err);
+                                return;
+                        }
+                        if (err < 0) {
+                                link_free(r, l, true);
+                                continue;
+                        }
+                }
+                if (!is_answered(l))
+                        return;
+                TAILQ_REMOVE(&r->lines[port], l, in_line);
+                l->state = LINK_RELAYING;
+                serve(r, l);
+        }
+}
+
+static void accept_one(struct exec_relay *r, size_t port)
+{
+        int client = accept4(r->sockets->fds[port], NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK), on = 1;
+        struct link *l;
+
+        if (client < 0) {
+                r->is_out_of_sockets = is_shortage(-errno);
+                if (r->is_out_of_sockets)
+                        warn_of_shortage(r, -errno);
+                return;
+        }
+        l = mem_new(sizeof(*l));
+        *l = (struct link){.fds = {client, -1}, .port = port};
+        LIST_INSERT_HEAD(&r->links, l, entry);
+        if (++r->len == r->max_len)
+                warn_of_shortage(r, -EMFILE);
+        get_in_line(r, l);
+        (void)setsockopt(client, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+        (void)setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+        if (watch(r, l, CLIENT, EPOLL_CTL_ADD) < 0)
+                link_free(r, l, true);
+}
+
+/* --- all connections --- */
+
+static bool accepts(const struct exec_relay *r, size_t port)
+{
+        return is_served(r, port) && TAILQ_EMPTY(&r->lines[port]) && r->len < r->max_len && !r->is_out_of_sockets;
+}
+
+size_t exec_relay_poll_fds(const struct exec_relay *r, struct pollfd *fds)
+{
+        fds[0] = (struct pollfd){.fd = r->epoll_fd, .events = POLLIN};
+        for (size_t i = 0; i < r->sockets->len; i++)
+                fds[1 + i] = (struct pollfd){.fd = accepts(r, i) ? r->sockets->fds[i] : -1, .events = POLLIN};
+        return 1 + r->sockets->len;
+}
+
+static void sweep(struct exec_relay *r, uint64_t now)
+{
+        struct link *next;
+
+        for (struct link *l = LIST_FIRST(&r->links); l; l = next) {
+                next = LIST_NEXT(l, entry);
+                if (now >= l->close_usec)
+                        link_free(r, l, false);
+        }
+        r->is_out_of_sockets = false;
+        r->sweep_usec = now + SWEEP_USEC;
+}
+
+void exec_relay_run(struct exec_relay *r, const struct pollfd *fds, size_t len)
+{
+        struct epoll_event events[64];
+        struct link *links[array_len(events)];
+        int n = fds[0].revents ? epoll_wait(r->epoll_fd, events, array_len(events), 0) : 0;
+        uint64_t now = clock_boottime_usec();
+
+        for (int i = 0; i < n; i++) {
+                struct side *s = events[i].data.ptr;
+
+                s->is_readable = s->is_readable || (events[i].events & ~(uint32_t)EPOLLOUT);
+                s->hides_more = s->hides_more || (events[i].events & ~(uint32_t)(EPOLLIN | EPOLLOUT));
+                links[i] = s->link;
+        }
+        for (int i = 0; i < n; i++) {
+                bool is_last = true; /* Both sides may report one link, and serving it may free it. */
+
+                for (int later = i + 1; later < n; later++)
+                        is_last = is_last && links[later] != links[i];
+                if (is_last)
+                        serve(r, links[i]);
+        }
+        for (size_t i = 1; i < len; i++) {
+                if (fds[i].revents && accepts(r, i - 1))
+                        accept_one(r, i - 1);
+        }
+        for (size_t i = 0; i < EXEC_RELAYS_MAX; i++)
+                advance_line(r, i, now);
+        if (now >= r->sweep_usec)
+                sweep(r, now);
+}
+
+uint64_t exec_relay_due_usec(const struct exec_relay *r)
+{
+        uint64_t due = r->len || r->is_out_of_sockets ? r->sweep_usec : USEC_NEVER;
+
+        for (size_t i = 0; i < EXEC_RELAYS_MAX; i++) {
+                if (is_served(r, i) && !TAILQ_EMPTY(&r->lines[i]) && r->redial_usec[i] < due)
+                        due = r->redial_usec[i];
+        }
+        return due;
+}
+
+void exec_relay_switch(struct exec_relay *r, const struct exec_ports *target)
+{
+        struct link *next;
+
+        r->target = target;
+        for (struct link *l = LIST_FIRST(&r->links); l; l = next) {
+                next = LIST_NEXT(l, entry);
+                if (l->state == LINK_WAITING)
+                        forget(r, l, PROGRAM);
+                else
+                        serve(r, l);
+        }
+}
+
+static bool is_open_to(const struct link *l, const struct exec_ports *of)
+{
+        return l->state == LINK_RELAYING && !l->has_ended[PROGRAM] && (!of || l->process == of->process);
+}
+
+bool exec_relay_is_busy(const struct exec_relay *r, const struct exec_ports *of)
+{
+        const struct link *l;
+
+        LIST_FOREACH (l, &r->links, entry) {
+                if (is_open_to(l, of))
+                        return true;
+        }
+        return false;
+}
+
+bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of)
+{
+        const struct link *l;
+
+        LIST_FOREACH (l, &r->links, entry) {
+                if (is_open_to(l, of) && l->dialog.is_http && l->dialog.frames[PROGRAM].status != 101)
+                        return true;
+        }
+        return false;
+}
+
+/* Each connection takes two descriptors, so we use the hard limit. The program must get the one that we inherited. */
+void exec_relay_raise_limit(const struct exec_relay *r, bool is_raised)
+{
+        const struct rlimit raised = {r->inherited_limit.rlim_max, r->inherited_limit.rlim_max};
+
+        if (r->epoll_fd >= 0)
+                (void)setrlimit(RLIMIT_NOFILE, is_raised ? &raised : &r->inherited_limit);
+}
+
+int exec_relay_open(const struct exec_sockets *sockets, struct exec_relay **ret)
+{
+        struct exec_relay *r = *ret = mem_new(sizeof(*r));
+        struct rlimit limit;
+
+        *r = (struct exec_relay){.sockets = sockets, .epoll_fd = -1};
+        for (size_t i = 0; i < EXEC_RELAYS_MAX; i++)
+                TAILQ_INIT(&r->lines[i]);
+        if (sockets->len == 0)
+                return 0;
+        r->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+        if (r->epoll_fd < 0 || getrlimit(RLIMIT_NOFILE, &r->inherited_limit) < 0)
+                return -errno;
+        exec_relay_raise_limit(r, true);
+        if (getrlimit(RLIMIT_NOFILE, &limit) < 0) /* A sandbox may have refused the change. */
+                return -errno;
+        r->max_len = limit.rlim_cur > OWN_FDS + 2 ? (size_t)(limit.rlim_cur - OWN_FDS) / 2 : 1;
+        return 0;
+}
+
+struct exec_relay *exec_relay_free(struct exec_relay *r)
+{
+        struct link *l;
+
+        while (r && (l = LIST_FIRST(&r->links)))
+                link_free(r, l, l->state != LINK_DETACHED && !l->has_ended[PROGRAM]);
+        if (r && r->epoll_fd >= 0)
+                close(r->epoll_fd);
+        return mem_free(r);
+}

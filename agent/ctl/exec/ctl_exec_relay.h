@@ -1,0 +1,84 @@
+/* agent/ctl/exec/ctl_exec_relay.h: the parts of `leasekeeper exec -relay` that use the network: the relay, its framing and the check. */
+#ifndef AGENT_CTL_CTL_EXEC_RELAY_H
+#define AGENT_CTL_CTL_EXEC_RELAY_H
+
+#include <poll.h>
+
+#include "agent/ctl/exec/ctl_exec.h"
+#include "agent/ctl/exec/ctl_exec_switch.h"
+
+/* --- ctl_exec_ports.c --- */
+
+struct exec_ports { /* The loopback ports of one process, one for each -relay. */
+        unsigned process; /* unique */
+        size_t len;
+        int fds[EXEC_RELAYS_MAX];
+        struct sockaddr_in addresses[EXEC_RELAYS_MAX];
+        char *entries[EXEC_RELAYS_MAX]; /* NAME=PORT */
+        bool is_pending[EXEC_RELAYS_MAX]; /* The process has not opened that port yet, so its connections wait. */
+};
+
+int exec_ports_reserve(const struct exec_address *relays, size_t len, struct exec_ports *ret); /* 0, -errno */
+void exec_ports_release(struct exec_ports *p);
+
+/* --- ctl_exec_relay.c --- */
+
+struct exec_relay;
+
+int exec_relay_open(const struct exec_sockets *sockets, struct exec_relay **ret); /* 0, -errno; free *ret in both cases */
+struct exec_relay *exec_relay_free(struct exec_relay *r);                         /* takes and returns NULL */
+void exec_relay_switch(struct exec_relay *r, const struct exec_ports *target);    /* borrowed; NULL: new connections wait */
+size_t exec_relay_poll_fds(const struct exec_relay *r, struct pollfd *fds);       /* Fills up to 1 + EXEC_RELAYS_MAX. */
+void exec_relay_run(struct exec_relay *r, const struct pollfd *fds, size_t len);  /* Call it directly after poll(). */
+uint64_t exec_relay_due_usec(const struct exec_relay *r);
+bool exec_relay_is_busy(const struct exec_relay *r, const struct exec_ports *of); /* of NULL: of any process */
+bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of); /* plain HTTP/1 that was not upgraded */
+void exec_relay_raise_limit(const struct exec_relay *r, bool is_raised);
+
+/* --- ctl_exec_frame.c --- */
+
+enum { EXEC_CLIENT, EXEC_PROGRAM };
+
+struct exec_frame { /* One direction. It starts as zeros. */
+        enum { FRAME_START, FRAME_FIELDS, FRAME_SIZE, FRAME_CHUNK_END, FRAME_TRAILERS } state; /* what the next line is */
+        uint64_t skip; /* the bytes of a body or chunk that come before that line */
+        uint64_t status, body_len;
+        bool has_len, is_chunked;
+        size_t len;              /* of the line so far */
+        char line[48], tail[10]; /* its first and last bytes */
+};
+
+struct exec_dialog {
+        struct exec_frame frames[2];
+        bool has_begun, awaits_response, is_head;
+        bool is_http;       /* The client has named HTTP/1 before the program's first byte. */
+        uint16_t searched, matched; /* How many bytes were searched for that name, and how much of it they end with. */
+        bool may_omit_body; /* The request has an Expect field. */
+        bool is_accepted_early; /* The last response came before the end of its request, which the program may still be reading. */
+        bool is_pinned; /* We cannot tell where its exchanges end. */
+};
+
+void exec_dialog_follow(struct exec_dialog *d, int from, const char *bytes, size_t len); /* once for each relayed byte */
+bool exec_dialog_is_idle(const struct exec_dialog *d); /* Every request has been answered in full. */
+
+/* --- ctl_exec_probe.c --- */
+
+struct exec_probe {
+        struct pollfd poll; /* The descriptor is -1 between two checks. */
+        uint64_t due_usec;  /* when this check times out, or the next one begins; USEC_NEVER: the probe is stopped. */
+        uint64_t start_usec;
+        struct sockaddr_in to;
+        char head[sizeof("HTTP/1.1 200") - 1];
+        size_t len;
+        struct exec_dialog dialog;
+        unsigned passes;   /* in a row */
+        bool has_declined; /* The process has responded with a status other than 2xx. */
+        enum exec_readiness readiness;
+        char why[96]; /* The reason why the process is not ready. */
+};
+
+void exec_probe_start(struct exec_probe *p, const struct sockaddr_in *to);
+void exec_probe_stop(struct exec_probe *p);
+void exec_probe_run(struct exec_probe *p, const char *check); /* Updates readiness. check: as exec_options.overlap */
+
+#endif

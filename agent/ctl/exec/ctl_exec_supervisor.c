@@ -1,0 +1,459 @@
+/* agent/ctl/exec/ctl_exec_supervisor.c: supervises the program, by taking the steps that ctl_exec_switch.c decides on. */
+#include "agent/ctl/exec/ctl_exec_relay.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "agent/ctl/ctl.h"
+#include "agent/ctl/exec/ctl_exec_switch.h"
+#include "common/clock.h"
+#include "common/mem.h"
+#include "common/sys/sdnotify.h"
+
+#define FLUSH_USEC (5 * USEC_PER_SEC) /* How long the last responses are relayed after the program has exited. */
+
+struct process {
+        struct exec_child child;
+        struct exec_ports ports;
+        int start_err; /* -errno if it could not be started */
+};
+
+struct supervisor {
+        struct exec_context *context;
+        const struct exec_options *options;
+        const char *program; /* for messages */
+        struct exec_switch plan;
+        struct process active, spare;
+        const struct exec_sockets *passed; /* The sockets that the program inherits. */
+        struct exec_relay *relay;
+        size_t ports_len; /* of the relay */
+        /* The first port gets the check, and the others only have to open. An unused probe is always ready. */
+        struct exec_probe probes[EXEC_RELAYS_MAX];
+        bool has_started;
+        bool is_stopping;     /* We were told to stop, or the active process has exited. */
+        int code;             /* ours, once everything has exited */
+        uint64_t report_usec; /* when exec_watch_report() is due */
+        uint64_t flush_usec;
+};
+
+static uint64_t earlier(uint64_t a, uint64_t b)
+{
+        return a < b ? a : b;
+}
+
+static bool is_idle(const struct supervisor *s)
+{
+        return exec_child_is_gone(&s->active.child) && s->plan.spare == SPARE_NONE;
+}
+
+/* Nobody would serve the connections that are queued from now on. */
+static void begin_stop(struct supervisor *s)
+{
+        s->is_stopping = true;
+        exec_sockets_close(&s->context->sockets);
+}
+
+static void fail(struct supervisor *s, int code)
+{
+        s->code = code;
+        begin_stop(s);
+}
+
+/* --- the check --- */
+
+static void run_probes(struct supervisor *s)
+{
+        for (size_t i = 0; i < s->ports_len; i++)
+                exec_probe_run(&s->probes[i], i == 0 ? s->options->overlap : NULL);
+}
+
+/* Stops the probes when the check is over. While it is that of the active process, each port waits until it is open. */
+static void settle_probes(struct supervisor *s)
+{
+        bool is_checking = s->plan.is_checking && !s->is_stopping;
+
+        for (size_t i = 0; i < s->ports_len; i++) {
+                if (!is_checking)
+                        exec_probe_stop(&s->probes[i]);
+                s->active.ports.is_pending[i] =
+                        is_checking && s->plan.spare == SPARE_NONE && s->probes[i].readiness == EXEC_CLOSED;
+        }
+}
+
+/* Return: the probe of the first port that is not ready, or else the first probe. */
+static const struct exec_probe *slowest_probe(const struct supervisor *s)
+{
+        for (size_t i = 0; i < s->ports_len; i++) {
+                if (s->probes[i].readiness != EXEC_READY)
+                        return &s->probes[i];
+        }
+        return s->probes;
+}
+
+static enum exec_readiness readiness_of(const struct supervisor *s)
+{
+        return slowest_probe(s) == s->probes ? s->probes[0].readiness : EXEC_OPEN;
+}
+
+/* --- the steps --- */
+
+static void start_process(struct supervisor *s, struct process *process)
+{
+        cleanup_free const char **environment =
+                exec_env_list(s->context->env, s->options->is_pristine ? NULL : environ);
+        size_t len = 0;
+
+        exec_env_told(s->context->env);
+        process->start_err = exec_ports_reserve(s->options->addresses, s->ports_len, &process->ports);
+        if (process->start_err < 0)
+                return;
+        while (environment[len])
+                len++;
+        environment = mem_resize(environment, len + process->ports.len + 1, sizeof(*environment));
+        for (size_t i = 0; i < process->ports.len; i++)
+                environment[len++] = process->ports.entries[i];
+        environment[len] = NULL;
+        exec_relay_raise_limit(s->relay, false);
+        process->start_err =
+                exec_child_start(s->options, s->passed, environment, &s->context->mask_before, &process->child);
+        exec_relay_raise_limit(s->relay, true);
+        for (size_t i = 0; i < process->ports.len; i++)
+                exec_probe_start(&s->probes[i], &process->ports.addresses[i]);
+}
+
+static void start_active(struct supervisor *s)
+{
+        if (exec_sockets_listen(s->options, &s->context->sockets) != CTL_DONE) {
+                fail(s, CTL_FAILED);
+                return;
+        }
+        /* Only on a terminal, because cron would mail the notes of a job that works as intended. */
+        if (!s->has_started && !s->options->is_pristine && isatty(STDERR_FILENO))
+                exec_env_note_inherited(s->context->env, environ);
+        s->has_started = true;
+        start_process(s, &s->active);
+        if (s->active.start_err < 0)
+                fail(s, exec_child_fail(s->options, s->active.start_err));
+        else
+                exec_watch_started(s->context->watch);
+}
+
+static void start_spare(struct supervisor *s)
+{
+        if (s->plan.failures == 0)
+                ctl_note("secrets have changed; starting a second %s", s->program);
+        start_process(s, &s->spare);
+        exec_watch_launched(s->context->watch);
+}
+
+static void exchange(struct supervisor *s)
+{
+        const struct process next = s->spare;
+
+        exec_watch_draining(s->context->watch);
+        (void)exec_sockets_listen(s->options, s->passed); /* The program may have shortened the queue. */
+        s->spare = s->active;
+        s->active = next;
+        exec_relay_switch(s->relay, next.child.pid ? &s->active.ports : NULL);
+}
+
+static void report_failure(struct supervisor *s, uint64_t now)
+{
+        const struct process *spare = &s->spare;
+        cleanup_free char *why = spare->start_err   ? mem_printf("cannot be run: %s", strerror(-spare->start_err))
+                                 : spare->child.pid ? mem_printf("is not ready (%s)", slowest_probe(s)->why)
+                                                    : mem_printf("exited with status %d", spare->child.code);
+
+        ctl_note("the new %s %s; the old one keeps serving, and another follows in %d s", s->program, why,
+                 (int)((s->plan.retry_usec - now) / USEC_PER_SEC));
+        exec_watch_failed(s->context->watch);
+}
+
+/* The query is left out, because it may hold a token. */
+static void warn_of_check(const struct supervisor *s)
+{
+        const struct exec_probe *probe = slowest_probe(s);
+        const char *check = s->options->overlap;
+
+        ctl_note("%s is not ready yet (%s)", s->program, probe->why);
+        if (probe->readiness == EXEC_CLOSED)
+                ctl_note("it must listen on 127.0.0.1, on the port in the variable %s",
+                         s->options->addresses[probe - s->probes].variable);
+        else if (probe->readiness == EXEC_DECLINING)
+                ctl_note("the check needs 2xx for http://%s%.*s, without a login or a redirect",
+                         check[0] == '/' ? "localhost" : "", (int)strcspn(check, "?"), check);
+}
+
+static void signal_spare(const struct supervisor *s, int signo)
+{
+        if (s->spare.child.pid)
+                kill(s->spare.child.pid, signo);
+}
+
+static void release_spare(struct supervisor *s)
+{
+        if (s->is_stopping && s->plan.active == ACTIVE_NONE)
+                s->code = s->spare.child.code;
+        exec_ports_release(&s->spare.ports);
+        s->spare = (struct process){0};
+}
+
+static void notify(const struct supervisor *s)
+{
+        if (s->options->on_change == EXEC_SIGNAL && s->active.child.pid)
+                kill(s->active.child.pid, s->options->signo);
+        exec_env_told(s->context->env);
+}
+
+static void take_step(struct supervisor *s, enum exec_step step, uint64_t now)
+{
+        struct exec_watch *watch = s->context->watch;
+
+        switch (step) {
+        case EXEC_WAIT:
+        case EXEC_CONFIRM: break;
+        case EXEC_START: start_active(s); break;
+        case EXEC_SERVE:
+                exec_relay_switch(s->relay, s->active.child.pid ? &s->active.ports : NULL);
+                sdnotify_ready(NULL);
+                break;
+        case EXEC_WARN: warn_of_check(s); break;
+        case EXEC_RECOVER:
+                ctl_note("%s is ready", s->program);
+                exec_watch_retired(watch);
+                break;
+        case EXEC_START_SPARE: start_spare(s); break;
+        case EXEC_SWITCH:
+                ctl_note("the new %s is ready; stopping the old one", s->program);
+                exchange(s);
+                exec_watch_switched(watch);
+                break;
+        case EXEC_RETRY: report_failure(s, now); break;
+        case EXEC_GIVE_UP:
+                report_failure(s, now);
+                signal_spare(s, s->options->restart_signo);
+                break;
+        case EXEC_HOLD:
+                ctl_note("secrets have changed; restarting %s", s->program);
+                exchange(s);
+                break;
+        case EXEC_FALL_BACK:
+                ctl_note("the old lease cannot be kept; stopping %s before the next start", s->program);
+                exchange(s);
+                break;
+        case EXEC_PAUSE: exec_relay_switch(s->relay, NULL); break;
+        case EXEC_CANCEL:
+                exec_watch_failed(watch);
+                signal_spare(s, s->options->restart_signo);
+                break;
+        case EXEC_STOP_SPARE: signal_spare(s, s->options->restart_signo); break;
+        case EXEC_KILL_SPARE:
+                ctl_note("%s did not exit in time; killing it", s->program);
+                signal_spare(s, SIGKILL);
+                break;
+        case EXEC_RETIRE:
+                exec_watch_retired(watch);
+                release_spare(s);
+                break;
+        case EXEC_RELEASE: release_spare(s); break;
+        case EXEC_NOTIFY: notify(s); break;
+        case EXEC_DISCARD:
+                if (s->active.child.pid || s->spare.child.pid)
+                        ctl_note("secrets have changed, but %s was told to stop; not restarting it", s->program);
+                exec_env_told(s->context->env);
+                break;
+        }
+}
+
+static struct exec_facts facts_of(const struct supervisor *s)
+{
+        const struct exec_context *c = s->context;
+        const struct exec_child *spare = &s->spare.child;
+        enum exec_user spare_user = s->plan.has_successor ? EXEC_PREDECESSOR : EXEC_SUCCESSOR;
+        bool is_spare_refused = exec_watch_is_refused(c->watch, spare_user);
+        bool is_busy = s->plan.spare == SPARE_DRAINING && exec_relay_is_busy(s->relay, &s->spare.ports);
+        bool is_responding = is_busy && is_spare_refused && exec_relay_has_http(s->relay, &s->spare.ports);
+
+        return (struct exec_facts){.is_stopping = s->is_stopping,
+                                   .is_whole = exec_env_is_whole(c->env),
+                                   .has_news = exec_env_has_news(c->env),
+                                   .is_refused = exec_watch_is_refused(c->watch, EXEC_SERVING),
+                                   .is_spare_refused = is_spare_refused,
+                                   .delay_usec = exec_watch_delay_usec(c->watch),
+                                   .readiness = readiness_of(s),
+                                   .spare = spare->pid                  ? EXEC_RUNNING
+                                            : exec_child_is_gone(spare) ? EXEC_GONE
+                                                                        : EXEC_EXITED,
+                                   .is_spare_busy = is_busy,
+                                   .is_spare_responding = is_responding};
+}
+
+static bool waits_for_secrets(const struct supervisor *s)
+{
+        return is_idle(s) && !s->is_stopping;
+}
+
+static void do_what_is_due(struct supervisor *s)
+{
+        struct exec_watch *watch = s->context->watch;
+        uint64_t now = clock_boottime_usec();
+        enum exec_step step;
+
+        exec_child_check_group(&s->active.child, s->options, now);
+        exec_child_check_group(&s->spare.child, s->options, now);
+        run_probes(s);
+        do {
+                const struct exec_facts facts = facts_of(s);
+
+                step = exec_switch_next(&s->plan, &facts, now);
+                take_step(s, step, now);
+        } while (step != EXEC_WAIT);
+        settle_probes(s);
+        s->report_usec = exec_watch_report(watch, (s->plan.failures > 0 || s->plan.is_late) && !s->is_stopping);
+        if (exec_switch_needs_holds(&s->plan, s->is_stopping))
+                exec_watch_draining(watch);
+        else if (waits_for_secrets(s))
+                exec_watch_waiting(watch);
+}
+
+/* --- signals --- */
+
+/* A restart would have made it the spare, so this is the end. */
+static void on_active_exit(struct supervisor *s, int status)
+{
+        exec_child_exited(&s->active.child, s->options, status, s->is_stopping);
+        fail(s, s->active.child.code);
+        exec_relay_switch(s->relay, NULL);
+}
+
+/* Orphans are reaped too. */
+static void reap(struct supervisor *s)
+{
+        int status;
+        pid_t pid;
+
+        while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+                if (pid == s->active.child.pid)
+                        on_active_exit(s, status);
+                else if (pid == s->spare.child.pid)
+                        exec_child_exited(&s->spare.child, s->options, status, true);
+        }
+}
+
+static void on_signal(struct supervisor *s, int signo, int code)
+{
+        bool has_reached_all = exec_signal_reached_all(signo, code);
+        bool is_repeated = signo == s->options->restart_signo && !s->is_stopping; /* The restart sends that one. */
+        bool is_restarting =
+                !s->active.child.pid || s->plan.spare == SPARE_STARTING || s->plan.retry_usec != USEC_NEVER;
+
+        if (!s->is_stopping && exec_signal_stops(s->options, signo, code, is_idle(s), is_restarting)) {
+                s->code = 128 + signo; /* The status of a process replaces this. */
+                begin_stop(s);
+        }
+        exec_child_forward(&s->active.child, signo, has_reached_all);
+        /* A successor may have read its configuration before a reload. A predecessor that is alone is still the program. */
+        if (s->plan.spare == SPARE_STARTING ? !s->is_stopping : s->plan.active == ACTIVE_NONE && !is_repeated)
+                exec_child_forward(&s->spare.child, signo, has_reached_all);
+        if (signo == SIGTSTP)
+                exec_stop_ourselves();
+}
+
+static void take_signals(struct supervisor *s)
+{
+        struct signalfd_siginfo info;
+
+        while (read(s->context->signal_fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
+                if (info.ssi_signo == SIGCHLD)
+                        reap(s);
+                else if (info.ssi_signo != SIGPIPE) /* That one comes from our own stderr. */
+                        on_signal(s, (int)info.ssi_signo, info.ssi_code);
+        }
+}
+
+/* --- the loop --- */
+
+static uint64_t due_usec(const struct supervisor *s)
+{
+        uint64_t due = waits_for_secrets(s) ? exec_watch_due_usec(s->context->watch) : s->plan.due_usec;
+
+        due = earlier(due, earlier(exec_child_due_usec(&s->active.child), exec_child_due_usec(&s->spare.child)));
+        due = earlier(due, exec_relay_due_usec(s->relay));
+        for (size_t i = 0; i < s->ports_len; i++)
+                due = earlier(due, s->probes[i].due_usec);
+        return earlier(due, earlier(s->report_usec, s->flush_usec));
+}
+
+static void take_events(struct supervisor *s)
+{
+        enum { SIGNALS, AGENT, PROBES };
+        struct pollfd fds[PROBES + 1 + 2 * EXEC_RELAYS_MAX] = {
+                [SIGNALS] = {.fd = s->context->signal_fd, .events = POLLIN},
+                [AGENT] = {.fd = exec_watch_fd(s->context->watch), .events = POLLIN}};
+        size_t len = PROBES, relay_len;
+
+        for (size_t i = 0; i < s->ports_len; i++)
+                fds[len++] = s->probes[i].poll;
+        relay_len = exec_relay_poll_fds(s->relay, fds + len);
+        (void)poll(fds, len + relay_len, exec_timeout_ms(due_usec(s)));
+        exec_relay_run(s->relay, fds + len, relay_len);
+        if (fds[SIGNALS].revents)
+                take_signals(s);
+        if (fds[AGENT].revents) {
+                int status = exec_watch_read(s->context->watch);
+
+                if (status != CTL_DONE)
+                        fail(s, status);
+                /* Logging may have blocked, and a program that has finished meanwhile must not run again. */
+                take_signals(s);
+        }
+}
+
+static bool is_done(struct supervisor *s)
+{
+        if (!s->is_stopping || !is_idle(s))
+                return false;
+        s->flush_usec = earlier(s->flush_usec, clock_boottime_usec() + FLUSH_USEC);
+        return !exec_relay_is_busy(s->relay, NULL) || clock_boottime_usec() >= s->flush_usec;
+}
+
+static enum exec_mode mode_of(const struct exec_options *o)
+{
+        if (o->relays)
+                return o->overlap ? EXEC_MODE_OVERLAP : EXEC_MODE_RELAY;
+        return o->on_change == EXEC_RESTART ? EXEC_MODE_RESTART : EXEC_MODE_NOTIFY;
+}
+
+/* The sockets go either to the relay or to the program. A relay without sockets does nothing. */
+int exec_supervise(struct exec_context *context)
+{
+        static const struct exec_sockets none;
+        const struct exec_options *o = context->options;
+        const struct exec_sockets *relayed = o->relays ? &context->sockets : &none;
+        struct supervisor s = {.context = context,
+                               .options = o,
+                               .program = o->command[0],
+                               .passed = o->relays ? &none : &context->sockets,
+                               .ports_len = relayed->len,
+                               .plan = exec_switch_init(mode_of(o), o->kill_after_usec),
+                               .report_usec = USEC_NEVER,
+                               .flush_usec = USEC_NEVER};
+        int err = exec_relay_open(relayed, &s.relay);
+
+        for (size_t i = 0; i < array_len(s.probes); i++)
+                s.probes[i] = (struct exec_probe){.poll.fd = -1, .due_usec = USEC_NEVER, .readiness = EXEC_READY};
+        if (err < 0)
+                s.code = ctl_fail("-relay: %s", strerror(-err));
+        while (err == 0 && !is_done(&s)) {
+                take_events(&s);
+                do_what_is_due(&s);
+        }
+        if (exec_relay_is_busy(s.relay, NULL))
+                ctl_note("%s has exited; cutting the responses that are still on their way", s.program);
+        exec_relay_free(s.relay);
+        exec_ports_release(&s.active.ports);
+        return s.code;
+}

@@ -1,0 +1,88 @@
+/* agent/ctl/exec/ctl_exec_switch.h: decides when exec starts, retries, switches to and stops a process. Pure. */
+#ifndef AGENT_CTL_CTL_EXEC_SWITCH_H
+#define AGENT_CTL_CTL_EXEC_SWITCH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/*
+ * At most two processes run. The active one gets the connections. The spare is its successor before a switch, and its predecessor
+ * afterwards. One check runs at a time: that of a starting spare, or else that of the active process until it is ready.
+ */
+
+enum exec_mode {
+        EXEC_MODE_NOTIFY,  /* -on-change signal or ignore */
+        EXEC_MODE_RESTART, /* the default */
+        EXEC_MODE_RELAY,   /* -relay without -overlap */
+        EXEC_MODE_OVERLAP,
+};
+
+enum exec_readiness {
+        EXEC_CLOSED,    /* The port has not accepted a connection yet. */
+        EXEC_OPEN,      /* It has, but the last check did not pass. */
+        EXEC_DECLINING, /* The same, and the process has responded with an error status. */
+        EXEC_PASSING,   /* The last check passed, but too few did in a row. */
+        EXEC_READY,
+};
+
+struct exec_facts {
+        bool is_stopping; /* We were told to stop, or the active process has exited. */
+        bool is_whole;    /* Every secret has a valid version. */
+        bool has_news;    /* A variable has changed since the last start. */
+        bool is_refused;  /* The agent no longer keeps a lease of the active process. */
+        bool is_spare_refused; /* The same for the spare. */
+        uint64_t delay_usec; /* How long changes are collected. */
+        enum exec_readiness readiness;
+        enum { EXEC_GONE, EXEC_RUNNING, EXEC_EXITED /* Its process group is not empty yet. */ } spare;
+        bool is_spare_busy; /* The spare has a connection. */
+        bool is_spare_responding; /* The refused spare has a connection with plain HTTP/1. */
+};
+
+enum exec_step {
+        EXEC_WAIT,        /* until the facts change, or until due_usec */
+        EXEC_START,       /* Start an active process. It has no predecessor. */
+        EXEC_SERVE,       /* Give it the connections, because its port is open or a pause is over. */
+        EXEC_WARN,        /* It has not passed its check in time. */
+        EXEC_CONFIRM,     /* It has passed its check. */
+        EXEC_RECOVER,     /* It has passed its check after EXEC_WARN. */
+        EXEC_START_SPARE, /* Start a successor. */
+        EXEC_SWITCH,      /* The successor is ready, so exchange the two processes. */
+        EXEC_RETRY,       /* The successor has exited. Another follows at retry_usec. */
+        EXEC_GIVE_UP,     /* The successor does not become ready, so signal it. Another follows at retry_usec. */
+        EXEC_CANCEL,      /* Signal the successor, although it has not failed. */
+        EXEC_PAUSE,       /* The active process is losing its lease while a spare remains, so connections wait. */
+        EXEC_HOLD,        /* Make the active process the spare. Connections wait for the next EXEC_START. */
+        EXEC_FALL_BACK,   /* The same, because an overlap would outlast the old lease. */
+        EXEC_STOP_SPARE,  /* Signal the predecessor. */
+        EXEC_KILL_SPARE,
+        EXEC_RETIRE,  /* A predecessor that was switched away from is gone, so its leases can be revoked. */
+        EXEC_RELEASE, /* Any other spare is gone. */
+        EXEC_DISCARD, /* Forget a change, because we are stopping. */
+        EXEC_NOTIFY,  /* Signal a change or ignore it. Without an acknowledgement, the old lease gets its grace period. */
+};
+
+/* Only exec_switch_next() changes these fields. */
+struct exec_switch {
+        enum exec_mode mode;
+        uint64_t kill_after_usec;
+
+        enum { ACTIVE_NONE, ACTIVE_STARTING, ACTIVE_SERVING, ACTIVE_PAUSED } active;
+        enum { SPARE_NONE, SPARE_STARTING, SPARE_DRAINING, SPARE_STOPPING } spare;
+        bool has_successor; /* The active process has taken over from the spare. */
+        bool is_spare_told; /* The draining spare got its signal early. Its deadlines stay as they were. */
+        bool is_checking;
+        bool is_late;      /* The active process has not passed its check in time. */
+        unsigned failures; /* of the active process's successors */
+
+        uint64_t start_usec;    /* when the checked process started */
+        uint64_t patience_usec; /* How long a process may take to become ready. */
+        uint64_t spare_usec;    /* when draining ends, or a stopping spare is killed */
+        uint64_t change_usec, retry_usec, due_usec; /* USEC_NEVER: not pending */
+};
+
+struct exec_switch exec_switch_init(enum exec_mode mode, uint64_t kill_after_usec);
+/* Returns the next step, and records it as taken. Take it, update the facts, and call again until the result is EXEC_WAIT. */
+enum exec_step exec_switch_next(struct exec_switch *s, const struct exec_facts *f, uint64_t now_usec);
+bool exec_switch_needs_holds(const struct exec_switch *s, bool is_stopping); /* on the replaced leases that are in use */
+
+#endif

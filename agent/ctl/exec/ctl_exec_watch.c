@@ -1,0 +1,439 @@
+/* agent/ctl/exec/ctl_exec_watch.c: receives the secrets of `leasekeeper exec`, and tells the agent which versions are in use. */
+#include "agent/ctl/exec/ctl_exec.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "agent/ctl/ctl.h"
+#include "common/client/leasekeeper.h"
+#include "common/client/lk_grace.h"
+#include "common/clock.h"
+#include "common/mem.h"
+#include "common/parse.h"
+#include "common/secret.h"
+
+#define EXPLAIN_USEC (5 * USEC_PER_SEC)
+#define REPORT_USEC  (30 * USEC_PER_SEC) /* The agent believes a report for 90 s. */
+
+struct use { /* of one version by one process */
+        uint64_t version;
+        bool is_kept, is_refused;
+};
+
+struct uses {                /* of one secret under -relay */
+        struct use serving;  /* by the process that gets the connections */
+        struct use launched; /* by the newest process */
+        struct use previous; /* by the process that served before the last switch */
+        bool is_leased;
+};
+
+struct exec_watch {
+        const struct exec_options *options;
+        const char *socket;
+        struct exec_env *env;
+        char *consumer;
+        struct lk *lk;
+        int code;         /* CTL_FAILED once it is clear that the program cannot start. */
+        bool has_started; /* The program has been started at least once. */
+        bool is_holding;  /* A replaced lease is held for a process that drains. */
+        uint64_t delay_usec;
+        struct uses *uses;    /* one for each secret */
+        uint64_t report_usec; /* when the agent is told again that no process becomes ready; 0: at once */
+
+        enum { AGENT_SILENT, AGENT_UP, AGENT_DOWN } agent;
+        uint64_t explain_usec; /* when to check why the program cannot start yet */
+        json_t *reasons;       /* the agent's health reasons that were printed last */
+};
+
+/* --- the agent's events --- */
+
+static struct uses *uses_of(const struct exec_watch *w, const char *secret)
+{
+        uint64_t version;
+        size_t i = 0;
+
+        while (strcmp(exec_env_secret(w->env, i, &version), secret) != 0)
+                i++;
+        return &w->uses[i];
+}
+
+static void on_secret(struct exec_watch *w, const struct lk_event *e)
+{
+        cleanup_free char *error = NULL;
+        int err;
+
+        /*
+         * Without a hold, the child's lease is revoked one grace period after its replacement arrives, so do not wait long.
+         * The shortest period seen counts, because a change of the TTL gives the old and the new lease different periods.
+         */
+        if (lk_grace_usec(w->lk) / 4 < w->delay_usec)
+                w->delay_usec = lk_grace_usec(w->lk) / 4;
+        if (strcmp(e->kind, "dynamic") == 0) {
+                exec_env_set_leased(w->env, e->name);
+                uses_of(w, e->name)->is_leased = true;
+        }
+        w->report_usec = 0;
+        err = exec_env_take(w->env, e->name, e->version, e->data, e->data_len, &error);
+        if (err == 0)
+                return;
+        if (!w->has_started) {
+                (void)ctl_fail("%s: %s; the program was not started", e->name, error);
+                w->code = err == -E2BIG ? 126 : CTL_FAILED;
+                return;
+        }
+        ctl_note("%s: %s; %s keeps running with the previous version", e->name, error, w->options->command[0]);
+        (void)lk_reject(w->lk, e->name, e->version, error);
+}
+
+/* secrets: the agent's list of what we may read. Unknown and forbidden look alike. */
+static void check_rights(struct exec_watch *w, const json_t *secrets)
+{
+        const char *wanted;
+        uint64_t version;
+
+        for (size_t i = 0; w->code == CTL_DONE && (wanted = exec_env_secret(w->env, i, &version)); i++) {
+                bool is_there = false;
+                json_t *item;
+                size_t n;
+
+                json_array_foreach (secrets, n, item) {
+                        const char *name = json_str(item, "name");
+
+                        is_there = is_there || (name && strcmp(name, wanted) == 0);
+                }
+                if (!is_there)
+                        w->code = ctl_fail("%s: permission denied; the program was not started", wanted);
+        }
+}
+
+/* Return: new: an array in the agent's response; NULL if the request fails or the response has no such field. */
+static json_t *fetch_list(const struct exec_watch *w, const char *path, const char *field)
+{
+        cleanup_json json_t *body = NULL;
+        struct ctl_reply r = {0};
+        char error[128];
+
+        exec_signals_exit_at_once(true); /* The agent may hang, and there is no child to pass a signal to. */
+        if (ctl_call(w->socket, "GET", path, &r) == 0 && secret_len(r.body))
+                body = json_read(secret_bytes(r.body), secret_len(r.body), error, sizeof(error));
+        exec_signals_exit_at_once(false);
+        ctl_reply_done(&r);
+        return json_incref(json_object_get(body, field));
+}
+
+/* The stream only reports that a secret is missing. The cause, such as a failed login, is in the agent's health. */
+static void explain_wait(struct exec_watch *w)
+{
+        json_t *reasons = w->agent == AGENT_UP ? fetch_list(w, "/agent/v1/health", "reasons") : NULL, *item;
+        size_t i;
+
+        if (w->agent == AGENT_SILENT) {
+                ctl_note("%s: no response yet; waiting for the agent", w->socket);
+                w->agent = AGENT_DOWN;
+        }
+        if (!json_equal(reasons, w->reasons)) {
+                json_array_foreach (reasons, i, item) {
+                        if (json_is_string(item))
+                                ctl_note("waiting to start %s: %s", w->options->command[0], json_string_value(item));
+                }
+        }
+        json_decref(w->reasons);
+        w->reasons = reasons;
+        w->explain_usec = clock_boottime_usec() + EXPLAIN_USEC;
+}
+
+/* An agent that cannot be asked is waited for; one that refuses, not. */
+static void on_down(struct exec_watch *w, const char *reason)
+{
+        cleanup_json json_t *secrets = w->has_started ? NULL : fetch_list(w, "/agent/v1/secrets", "secrets");
+
+        w->agent = AGENT_DOWN;
+        if (secrets)
+                check_rights(w, secrets);
+        if (w->code == CTL_DONE)
+                ctl_note("%s; waiting for the agent", reason);
+}
+
+static void on_skipped(const struct exec_watch *w, const struct lk_event *e)
+{
+        struct uses *u = e->version ? uses_of(w, e->name) : NULL;
+
+        ctl_note("%s", e->reason);
+        if (u && u->serving.version == e->version)
+                u->serving.is_refused = true;
+        if (u && u->launched.version == e->version)
+                u->launched.is_refused = true;
+        if (u && u->previous.version == e->version)
+                u->previous.is_refused = true;
+}
+
+static void on_event(struct exec_watch *w, const struct lk_event *e)
+{
+        switch (e->type) {
+        case LK_SECRET: on_secret(w, e); break;
+        case LK_LOST:
+                exec_env_lose(w->env, e->name);
+                ctl_note("%s: %s; waiting for the next version", e->name, e->reason);
+                w->explain_usec = 0;
+                break;
+        case LK_DOWN: on_down(w, e->reason); break;
+        case LK_SKIPPED: on_skipped(w, e); break;
+        case LK_UP:
+                w->agent = AGENT_UP;
+                w->report_usec = 0;
+                break;
+        case LK_LEASE: break;
+        }
+}
+
+int exec_watch_read(struct exec_watch *w)
+{
+        struct lk_event e;
+        int r = 0;
+
+        while (w->code == CTL_DONE && (r = lk_next(w->lk, &e)) == 1)
+                on_event(w, &e);
+        if (r < 0) {
+                ctl_note("%s; trying again", strerror(-r));
+                poll(NULL, 0, 1000);
+        }
+        return w->code;
+}
+
+/* --- the versions in use --- */
+
+/* An acknowledgement also ends the holds on older versions. */
+static void acknowledge(struct exec_watch *w)
+{
+        const char *name;
+        uint64_t version;
+
+        for (size_t i = 0; (name = exec_env_secret(w->env, i, &version)); i++)
+                (void)lk_ack(w->lk, name, version);
+        w->is_holding = false;
+}
+
+static void keep(struct exec_watch *w, const char *name, uint64_t version)
+{
+        int err = lk_keep(w->lk, name, version);
+
+        if (err < 0)
+                ctl_note("%s: cannot ask the agent to keep the version: %s", name, strerror(-err));
+}
+
+void exec_watch_launched(struct exec_watch *w)
+{
+        uint64_t version;
+
+        for (size_t i = 0; exec_env_secret(w->env, i, &version); i++)
+                w->uses[i].launched = (struct use){.version = version};
+}
+
+void exec_watch_failed(struct exec_watch *w)
+{
+        const char *name;
+        uint64_t version;
+
+        for (size_t i = 0; (name = exec_env_secret(w->env, i, &version)); i++) {
+                struct uses *u = &w->uses[i];
+
+                if (u->launched.version != u->serving.version)
+                        lk_stop_keeping(w->lk, name, u->launched.version);
+                u->launched = u->serving;
+        }
+}
+
+void exec_watch_switched(struct exec_watch *w)
+{
+        for (size_t i = 0; i < w->options->wants_len; i++) {
+                w->uses[i].previous = w->uses[i].serving;
+                w->uses[i].serving = w->uses[i].launched;
+        }
+}
+
+/* Newer versions may have arrived meanwhile. Acknowledging those would revoke the leases that are in use. */
+void exec_watch_retired(struct exec_watch *w)
+{
+        const char *name;
+        uint64_t version;
+
+        for (size_t i = 0; (name = exec_env_secret(w->env, i, &version)); i++)
+                (void)lk_ack(w->lk, name, w->uses[i].serving.version);
+}
+
+bool exec_watch_is_refused(const struct exec_watch *w, enum exec_user user)
+{
+        for (size_t i = 0; i < w->options->wants_len; i++) {
+                const struct uses *u = &w->uses[i];
+
+                if ((user == EXEC_SERVING ? u->serving : user == EXEC_SUCCESSOR ? u->launched : u->previous).is_refused)
+                        return true;
+        }
+        return false;
+}
+
+/* The reason "denied" would make the agent mint users for a program that is simply broken. An acknowledgement ends the report. */
+uint64_t exec_watch_report(struct exec_watch *w, bool is_unready)
+{
+        bool has_changed = false;
+        const char *name;
+        uint64_t version;
+
+        if (!is_unready) {
+                w->report_usec = 0;
+                return USEC_NEVER;
+        }
+        if (clock_boottime_usec() < w->report_usec)
+                return w->report_usec;
+        for (size_t i = 0; exec_env_secret(w->env, i, &version); i++)
+                has_changed = has_changed || version != w->uses[i].serving.version;
+        for (size_t i = 0; (name = exec_env_secret(w->env, i, &version)); i++) {
+                if (!has_changed || version != w->uses[i].serving.version)
+                        (void)lk_reject(w->lk, name, version, "unready");
+        }
+        return w->report_usec = clock_boottime_usec() + REPORT_USEC;
+}
+
+void exec_watch_started(struct exec_watch *w)
+{
+        const char *name;
+        uint64_t version;
+
+        json_decref(w->reasons);
+        w->reasons = NULL;
+        w->has_started = true;
+        exec_watch_launched(w);
+        exec_watch_switched(w);
+        acknowledge(w);
+        for (size_t i = 0; w->options->keeps && (name = exec_env_secret(w->env, i, &version)); i++)
+                keep(w, name, version);
+}
+
+/* A lost version is asked for too, because only the refusal ends an overlap. */
+static void keep_use(struct exec_watch *w, const char *name, struct use *use, uint64_t newest)
+{
+        if (use->version == newest || use->is_kept)
+                return;
+        keep(w, name, use->version);
+        use->is_kept = w->is_holding = true;
+}
+
+void exec_watch_draining(struct exec_watch *w)
+{
+        const char *name;
+        uint64_t version;
+
+        for (size_t i = 0; (name = exec_env_secret(w->env, i, &version)); i++) {
+                uint64_t old = exec_env_next_hold(w->env, i);
+
+                if (w->options->overlap && w->uses[i].is_leased) {
+                        keep_use(w, name, &w->uses[i].serving, version);
+                        keep_use(w, name, &w->uses[i].launched, version);
+                } else if (old) {
+                        keep(w, name, old);
+                        w->is_holding = true;
+                }
+        }
+}
+
+void exec_watch_waiting(struct exec_watch *w)
+{
+        if (w->is_holding)
+                acknowledge(w);
+        if (clock_boottime_usec() >= w->explain_usec)
+                explain_wait(w);
+}
+
+/* The library drops pending acknowledgements when it is closed. If these fail too, the holds expire after a minute. */
+static void acknowledge_before_exit(const struct exec_watch *w)
+{
+        const char *name;
+        uint64_t version;
+
+        for (size_t i = 0; (name = exec_env_secret(w->env, i, &version)); i++) {
+                cleanup_free char *path = mem_printf("/agent/v1/secrets/%s/ack", name);
+                cleanup_free char *body =
+                        mem_printf("{\"version\":%" PRIu64 ",\"consumer\":\"%s\"}", version, w->consumer);
+
+                if (ctl_notify(w->socket, path, body) < 0)
+                        return;
+        }
+}
+
+/* --- the watch --- */
+
+/* Return: new: another one for each run, for two programs of one user move on at different times. */
+static char *consumer_name(const char *program)
+{
+        const char *slash = strrchr(program, '/');
+        uint32_t number;
+        char *name;
+
+        if (getrandom(&number, sizeof(number), GRND_NONBLOCK) != (ssize_t)sizeof(number))
+                number = (uint32_t)clock_boottime_usec();
+        name = mem_printf("exec-%.40s-%08x", slash ? slash + 1 : program, number);
+        for (char *c = name; *c; c++) {
+                if (!parse_is_name(c, 1))
+                        *c = '_';
+        }
+        return name;
+}
+
+int exec_watch_open(const char *socket, const struct exec_options *o, struct exec_env *env, struct exec_watch **ret)
+{
+        cleanup_free const char **names = mem_array(o->wants_len + 1, sizeof(*names));
+        cleanup_free char *consumer = consumer_name(o->command[0]);
+        uint64_t version;
+        struct lk *lk;
+
+        for (size_t i = 0; i < o->wants_len; i++)
+                names[i] = exec_env_secret(env, i, &version);
+        lk = lk_open(socket, consumer, names);
+        if (!lk)
+                return -errno;
+        if (o->overlap)
+                lk_keep_with_notice(lk);
+        *ret = mem_new(sizeof(**ret));
+        **ret = (struct exec_watch){.options = o,
+                                    .socket = socket,
+                                    .env = env,
+                                    .consumer = mem_strdup(consumer),
+                                    .lk = lk,
+                                    .uses = mem_array(o->wants_len, sizeof(struct uses)),
+                                    .code = CTL_DONE,
+                                    .delay_usec = o->restart_delay_usec,
+                                    .explain_usec = clock_boottime_usec() + EXPLAIN_USEC};
+        return 0;
+}
+
+struct exec_watch *exec_watch_free(struct exec_watch *w)
+{
+        if (!w)
+                return NULL;
+        lk_close(w->lk);
+        /* A background job that was spared may still need its grace period. */
+        if (w->is_holding && !w->options->spares_group)
+                acknowledge_before_exit(w);
+        json_decref(w->reasons);
+        mem_free(w->consumer);
+        mem_free(w->uses);
+        return mem_free(w);
+}
+
+int exec_watch_fd(const struct exec_watch *w)
+{
+        return lk_fd(w->lk);
+}
+
+uint64_t exec_watch_delay_usec(const struct exec_watch *w)
+{
+        return w->delay_usec;
+}
+
+uint64_t exec_watch_due_usec(const struct exec_watch *w)
+{
+        return w->explain_usec;
+}

@@ -1,0 +1,135 @@
+/* agent/login/methods/auth_approle.c: AppRole: role-id and secret-id files, wrapped secret-ids (POST auth/approle/login). */
+#include <errno.h>
+#include <string.h>
+
+#include "agent/config/credential.h"
+#include "agent/login/methods/auth_method.h"
+#include "common/mem.h"
+#include "common/secret.h"
+
+struct approle {
+        char *role_id_file_path, *secret_id_file_path;
+        char *secret_id_response_wrapping_path; /* NULL: the secret-id file holds the secret-id itself */
+        bool remove_secret_id_file_after_reading;
+};
+
+#define SETTING(field) offsetof(struct approle, field)
+static const struct config_setting settings[] = {
+        {"role_id_file_path", config_read_string, SETTING(role_id_file_path), SETTING_NEEDED | SETTING_CREDENTIAL,
+         NULL},
+        {"secret_id_file_path", config_read_string, SETTING(secret_id_file_path), SETTING_CREDENTIAL | SETTING_CONSUMED,
+         NULL},
+        {"secret_id_response_wrapping_path", config_read_string, SETTING(secret_id_response_wrapping_path),
+         SETTING_RESTRICTS, "wrapping_path"},
+        {"remove_secret_id_file_after_reading", config_read_bool, SETTING(remove_secret_id_file_after_reading), 0,
+         "true"},
+};
+
+static void check(struct config_reader *r, const struct hcl_node *at, const void *own)
+{
+        const struct approle *a = own;
+        const char *path = a->secret_id_response_wrapping_path;
+
+        if (!path)
+                return;
+        at = config_member(at, "secret_id_response_wrapping_path");
+        if (!a->secret_id_file_path)
+                config_error(
+                        r, at,
+                        "secret_id_response_wrapping_path without secret_id_file_path; add the file that will hold "
+                        "the wrapping token");
+        if (path[0] == '/' || strncmp(path, "v1/", 3) == 0)
+                config_error(r, at,
+                             "secret_id_response_wrapping_path begins with / or v1/; write only what follows /v1/, "
+                             "like auth/approle/role/NAME/secret-id");
+}
+
+/* Return: is it another than was known? What is wrong with the file is said when a login is due. */
+static bool takes_role_id(const struct approle *config, struct auth_credentials *c)
+{
+        struct secret *value = NULL;
+        bool was_known = c->role != NULL;
+
+        if (credential_read(config->role_id_file_path, CREDENTIAL_TOKEN, &value, NULL) != 0)
+                return false;
+        if (was_known && secret_equal(c->role, value)) {
+                secret_free(value);
+                return false;
+        }
+        secret_replace(&c->role, value);
+        return was_known;
+}
+
+static int read_credentials(const struct config_auth *config, struct auth_credentials *c, char **ret_error)
+{
+        const struct approle *own = config->settings;
+        int r = 0;
+
+        if (own->secret_id_file_path) /* else bind_secret_id = false */
+                r = auth_file_read(own->secret_id_file_path, "a fresh secret-id", c,
+                                   own->secret_id_response_wrapping_path ? &c->wrapping : &c->kept, ret_error);
+        return takes_role_id(own, c) && r >= 0 ? 1 : r;
+}
+
+static int build_login(const struct config_auth *config, const struct auth_credentials *c, struct vault_request *ret,
+                       char **ret_error)
+{
+        const struct approle *own = config->settings;
+        cleanup_secret struct secret *role_id = NULL;
+        cleanup_free char *why = NULL;
+        int r = credential_read(own->role_id_file_path, CREDENTIAL_TOKEN, &role_id, &why);
+
+        if (r < 0 && c->role) {
+                *ret_error = mem_printf("%s: %s", own->role_id_file_path, why);
+                role_id = auth_secret_copy(c->role);
+        } else if (r < 0) {
+                *ret_error = credential_advice(own->role_id_file_path, r, why, "the role-id");
+                return r;
+        }
+        vault_request_login(ret, config->mount_path, NULL,
+                            (const struct vault_member[]){{"role_id", NULL, role_id}, {"secret_id", NULL, c->kept}}, 2);
+        return 0;
+}
+
+static void remove_file(const struct config_auth *config, struct auth_credentials *c)
+{
+        const struct approle *own = config->settings;
+        const char *key = own->secret_id_response_wrapping_path ? NULL : "remove_secret_id_file_after_reading";
+
+        if (own->secret_id_file_path && own->remove_secret_id_file_after_reading)
+                auth_file_remove(own->secret_id_file_path, false, key, c);
+}
+
+static const char *wrapped_by(const struct config_auth *config, const char **ret_file)
+{
+        const struct approle *own = config->settings;
+
+        *ret_file = own->secret_id_file_path;
+        return own->secret_id_response_wrapping_path;
+}
+
+static void read_subject(const struct config_auth *config, struct auth_credentials *c)
+{
+        (void)takes_role_id(config->settings, c);
+}
+
+static struct secret *subject(const struct auth_credentials *c)
+{
+        return auth_secret_copy(c->role);
+}
+
+const struct auth_method auth_approle = {
+        .config = {.name = "approle",
+                   .mount_path = "auth/approle",
+                   .settings = settings,
+                   .settings_len = array_len(settings),
+                   .settings_size = sizeof(struct approle),
+                   .check = check},
+        .has_lockout = true,
+        .subject = subject,
+        .read_subject = read_subject,
+        .read = read_credentials,
+        .login = build_login,
+        .logged_in = remove_file,
+        .wrapped_by = wrapped_by,
+};

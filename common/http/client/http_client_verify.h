@@ -1,0 +1,18 @@
+/* common/http/client/http_client_verify.h: accepts two kinds of server certificate that Go accepts and libcurl refuses. */
+#ifndef COMMON_HTTP_CLIENT_VERIFY_H
+#define COMMON_HTTP_CLIENT_VERIFY_H
+
+#include <stdbool.h>
+
+struct ssl_ctx_st; /* SSL_CTX */
+
+/* Is the URL's host a DNS name of two labels, such as vault-0.vault-internal? libcurl matches no wildcard against one. */
+bool http_verify_has_short_name(const char *url);
+
+/*
+ * Makes OpenSSL consider each copy of a cross-signed CA in the server's chain. With checks_name, the certificate must also
+ * match the server name of the handshake (SNI), and a handshake without a server name fails.
+ */
+void http_verify_install(struct ssl_ctx_st *ctx, bool checks_name);
+
+#endif

@@ -1,0 +1,242 @@
+/* tests/unit/agent/runner/test_manager.c: what is asked of the system's service manager, over D-Bus, and what is made of its answers; we play it. */
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <systemd/sd-bus.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "agent/runner/runner_helper.h"
+#include "common/clock.h"
+#include "common/mem.h"
+#include "common/sys/sdjob.h"
+#include "tests/unit/support/support_command.h"
+#include "tests/unit/support/support_wait.h"
+
+#define MANAGER "org.freedesktop.systemd1"
+
+/* --- the manager --- */
+
+static const char *job_type; /* of our own unit's job; NULL: it has none */
+
+static int send_removed(sd_bus *bus, const char *path, const char *unit, const char *result)
+{
+        sd_bus_message *m = NULL;
+        int r = sd_bus_message_new_signal(bus, &m, "/org/freedesktop/systemd1", MANAGER ".Manager", "JobRemoved");
+
+        if (r >= 0)
+                r = sd_bus_message_append(m, "uoss", 1, path, unit, result);
+        if (r >= 0)
+                r = sd_bus_message_set_sender(m, ":1.0");
+        if (r >= 0)
+                r = sd_bus_send(bus, m, NULL);
+        sd_bus_message_unref(m);
+        return r;
+}
+
+/* The unit's name says how its job ends: "done.service"; "method.service" ends with the method's name. */
+static int start_job(sd_bus_message *m)
+{
+        sd_bus *bus = sd_bus_message_get_bus(m);
+        const char *unit, *mode;
+        char result[64];
+
+        if (sd_bus_message_read(m, "ss", &unit, &mode) < 0 || strcmp(mode, "replace") != 0)
+                return sd_bus_reply_method_errorf(m, SD_BUS_ERROR_INVALID_ARGS, "what?");
+        if (strcmp(unit, "none.service") == 0)
+                return sd_bus_reply_method_errorf(m, MANAGER ".NoSuchUnit", "Unit none.service not found.");
+        snprintf(result, sizeof(result), "%.*s", (int)strcspn(unit, "."), unit);
+        if (strcmp(result, "method") == 0)
+                snprintf(result, sizeof(result), "%s", sd_bus_message_get_member(m));
+        sd_bus_reply_method_return(m, "o", "/job/7");
+        send_removed(bus, "/job/6", unit, "canceled"); /* another one's */
+        return send_removed(bus, "/job/7", unit, result);
+}
+
+static int tell_property(sd_bus_message *m)
+{
+        const char *interface, *name;
+
+        if (sd_bus_message_read(m, "ss", &interface, &name) < 0)
+                return -1;
+        if (strcmp(name, "Job") == 0)
+                return sd_bus_reply_method_return(m, "v", "(uo)", job_type ? 7 : 0, job_type ? "/job/7" : "/");
+        return sd_bus_reply_method_return(m, "v", "s", job_type);
+}
+
+static int on_message(sd_bus_message *m, void *arg, sd_bus_error *error)
+{
+        const char *member = sd_bus_message_get_member(m);
+
+        (void)arg;
+        (void)error;
+        if (!member)
+                return 0;
+        if (strcmp(member, "Hello") == 0)
+                sd_bus_reply_method_return(m, "s", ":1.7");
+        else if (strcmp(member, "GetUnitByPID") == 0)
+                sd_bus_reply_method_return(m, "o", "/unit/ours");
+        else if (strcmp(member, "Get") == 0)
+                tell_property(m);
+        else if (strlen(member) > 4 && strcmp(member + strlen(member) - 4, "Unit") == 0)
+                start_job(m);
+        else
+                sd_bus_reply_method_return(m, "");
+        return 1;
+}
+
+static void serve(int fd)
+{
+        sd_bus *bus = NULL;
+        int r = sd_bus_new(&bus);
+
+        if (r >= 0)
+                r = sd_bus_set_fd(bus, fd, fd);
+        if (r >= 0)
+                r = sd_bus_set_server(bus, true, (sd_id128_t){.bytes = {1}});
+        if (r >= 0)
+                r = sd_bus_add_filter(bus, NULL, on_message, NULL);
+        if (r >= 0)
+                r = sd_bus_start(bus);
+        while (r >= 0) {
+                r = sd_bus_process(bus, NULL);
+                if (r == 0)
+                        r = sd_bus_wait(bus, UINT64_MAX);
+        }
+        sd_bus_unref(bus);
+}
+
+static pid_t manager;
+
+/* One client after the other, in a process of its own. */
+static void start_manager(struct world *w)
+{
+        cleanup_free char *address = mem_printf("unix:path=%s/bus", w->folder);
+        struct sockaddr_un addr = {.sun_family = AF_UNIX};
+        int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+        snprintf(addr.sun_path, sizeof(addr.sun_path), "%s/bus", w->folder);
+        assert_int_equal(bind(listener, (struct sockaddr *)&addr, sizeof(addr)), 0);
+        assert_int_equal(listen(listener, 8), 0);
+        setenv("DBUS_SYSTEM_BUS_ADDRESS", address, 1);
+        manager = fork();
+        assert_true(manager >= 0);
+        if (manager == 0)
+                for (;;)
+                        serve(accept(listener, NULL, NULL));
+        close(listener);
+}
+
+static void stop_manager(struct world *w)
+{
+        cleanup_free char *path = mem_printf("%s/bus", w->folder);
+
+        kill(manager, SIGKILL);
+        waitpid(manager, NULL, 0);
+        unlink(path);
+}
+
+/* --- who asks it --- */
+
+static const char *action;
+
+static int act(struct world *w, const char *unit)
+{
+        (void)w;
+        return program_unit(unit, action);
+}
+
+static void each_action_is_its_method(void **state)
+{
+        static const struct {
+                const char *action, *method;
+        } cases[] = {
+                {"reload-or-restart", "ReloadOrRestartUnit"},
+                {"reload", "ReloadUnit"},
+                {"restart", "RestartUnit"},
+                {"try-restart", "TryRestartUnit"},
+                {"reload-or-try-restart", "ReloadOrTryRestartUnit"},
+                {"start", "StartUnit"},
+        };
+        struct world *w = *state;
+
+        start_manager(w);
+        for (size_t i = 0; i < array_len(cases); i++) {
+                cleanup_free char *said =
+                        mem_printf("%s of method.service: the job ended with \"%s\"; see its journal\n",
+                                   cases[i].action, cases[i].method);
+
+                action = cases[i].action;
+                assert_run(w, act, "method.service", 1, "", said);
+        }
+        stop_manager(w);
+}
+
+static void the_jobs_end_is_the_commands(void **state)
+{
+        struct world *w = *state;
+
+        start_manager(w);
+        action = "restart";
+        assert_run(w, act, "done.service", 0, "", "");
+        assert_run(w, act, "failed.service", 1, "",
+                   "restart of failed.service: the job ended with \"failed\"; see its journal\n");
+        assert_run(w, act, "none.service", 1, "", "restart of none.service: Unit none.service not found.\n");
+        stop_manager(w);
+        assert_run(w, act, "done.service", 1, "", "restart of done.service: No such file or directory\n");
+}
+
+static uint64_t call_timeout_usec;
+
+/* The timeout that the code asks for is recorded and replaced, because a busy machine can exceed it. */
+int __real_sd_bus_set_method_call_timeout(sd_bus *bus, uint64_t usec);
+int __wrap_sd_bus_set_method_call_timeout(sd_bus *bus, uint64_t usec);
+int __wrap_sd_bus_set_method_call_timeout(sd_bus *bus, uint64_t usec)
+{
+        call_timeout_usec = usec;
+        return __real_sd_bus_set_method_call_timeout(bus, GIVE_UP_USEC);
+}
+
+static bool is_restart(struct world *w, const char *type)
+{
+        bool is;
+
+        job_type = type;
+        start_manager(w);
+        is = sdjob_is_restart();
+        stop_manager(w);
+        return is;
+}
+
+static void a_restart_of_our_own_is_told_from_a_stop(void **state)
+{
+        struct world *w = *state;
+
+        assert_true(is_restart(w, "restart"));
+        assert_in_range(call_timeout_usec, 1, USEC_PER_SEC / 3); /* Three calls delay a stop by a second at most. */
+        assert_false(is_restart(w, "stop"));
+        assert_false(is_restart(w, NULL));
+        assert_false(sdjob_is_restart()); /* nobody tells */
+}
+
+#define T(name) cmocka_unit_test_setup_teardown(name, world_new, world_free)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                T(each_action_is_its_method),
+                T(the_jobs_end_is_the_commands),
+                T(a_restart_of_our_own_is_told_from_a_stop),
+        };
+
+        return cmocka_run_group_tests_name("manager", tests, NULL, NULL);
+}
