@@ -57,6 +57,7 @@ struct agent {
         uint64_t provisioning_usec; /* Until then, an empty required file or a missing credential file delays the boot. */
         enum agent_phase phase;
         bool ready, looking;
+        bool was_healthy; /* Health has returned 200. An agent with a failing template does so without ever being ready. */
         bool has_released_boot; /* The service manager got READY=1 before the agent was ready. */
         bool revoke_requested; /* by `token revoke -self`, which overrides on_stop */
         bool has_revoked_all;

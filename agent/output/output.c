@@ -80,6 +80,19 @@ bool outputs_are_current(const struct outputs *o)
         return true;
 }
 
+bool outputs_await_first_write(const struct outputs *o)
+{
+        const struct target *t;
+
+        for (const struct target_group *g = o ? o->targets->groups : NULL; g; g = g->next) {
+                TAILQ_FOREACH (t, &g->queue, queue) {
+                        if (t->has_file && t->is_required && t->delivery.state == DELIVERY_WAITING)
+                                return true;
+                }
+        }
+        return false;
+}
+
 void outputs_warn(const struct outputs *o, json_t *warnings)
 {
         for (size_t i = 0; o && i < array_len(kinds); i++)
