@@ -1,4 +1,5 @@
 /* agent/agent_save.c: brings the state directory up to date after it was full, unwritable or deleted (LEASES.md, rule 10). */
+#include <errno.h>
 #include <string.h>
 
 #include "agent/agent_parts.h"
@@ -26,7 +27,8 @@ void agent_on_unsaved(int trouble, void *agent)
         if (!a->saving.error)
                 log_error("the state cannot be written to %s: %s; the agent continues from memory, but a restart may "
                           "need a new login and new leases",
-                          a->config->state_dir, strerror(-trouble));
+                          a->config->state_dir,
+                          trouble == -EMEDIUMTYPE ? "it is no longer on a tmpfs" : strerror(-trouble));
         a->saving.error = trouble;
         if (loop_timer_due(a->saving.timer) == USEC_NEVER)
                 loop_timer_in(a->saving.timer, RETRY_USEC);
