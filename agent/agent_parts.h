@@ -18,7 +18,8 @@ struct agent_reload { /* agent_reload.c */
 };
 
 struct agent_saving { /* agent_save.c */
-        struct loop_timer *timer;
+        struct file_watch *watch; /* of the state's lock file */
+        struct loop_timer *timer, *check_timer;
         int error;    /* -errno while something is only in memory */
         bool is_lost; /* the directory is new, and everything is to be saved again */
 };
