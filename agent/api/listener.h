@@ -64,6 +64,9 @@ void listener_check_path(struct config_reader *r, const struct hcl_node *node, s
 void listener_check_machine(struct config_reader *r, const struct listener *l);
 /* ret_path: new: to be unlinked at the end; NULL: the service manager's. -errno, logged. */
 int listener_open_path(const struct listener *l, int *ret_fd, char **ret_path);
+struct own_socket *own_socket_new(char *path); /* Steals that path. NULL gives NULL, which the next two accept. */
+void own_socket_troubles(void *self, struct health *h);
+void own_socket_free(void *self); /* It unlinks only this agent's socket. */
 
 extern const struct config_schema listener_keys; /* those of Vault Agent's listeners */
 /* Closes the listener if it has a restriction that it cannot enforce. */

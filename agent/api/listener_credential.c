@@ -117,7 +117,7 @@ static void check(struct config_reader *r, const struct hcl_node *node, struct l
 
 struct opened {
         struct unit_credentials *credentials;
-        char *path;
+        struct own_socket *socket;
 };
 
 static int open_listener(struct output_socket *o, const struct listener *l, void **ret_self)
@@ -129,7 +129,7 @@ static int open_listener(struct output_socket *o, const struct listener *l, void
         if (err < 0)
                 return err;
         self = mem_new(sizeof(*self));
-        self->path = path;
+        self->socket = own_socket_new(path);
         self->credentials = unit_credentials_new(&o->ctx, o->audit, fd);
         *ret_self = self;
         return 0;
@@ -139,9 +139,7 @@ static void close_listener(void *opened)
 {
         struct opened *self = opened;
 
-        if (self->path)
-                unlink(self->path);
-        mem_free(self->path);
+        own_socket_free(self->socket);
         unit_credentials_free(self->credentials);
         mem_free(self);
 }
@@ -154,6 +152,7 @@ static void reconfigure(void *opened)
 static void troubles(void *opened, struct health *h)
 {
         unit_credentials_troubles(((struct opened *)opened)->credentials, h);
+        own_socket_troubles(((struct opened *)opened)->socket, h);
 }
 
 const struct listener_kind listener_credential = {
