@@ -11,6 +11,7 @@
 static void plan(struct trust *t, enum trust_check check)
 {
         t->check = check;
+        t->is_repeat = false;
         t->due_usec = 0;
         t->failures = 0;
         t->state = TRUST_PENDING;
@@ -198,6 +199,8 @@ void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *r
                 stop(t, TRUST_BROKEN, reason);
         } else if (t->state != TRUST_PENDING) {
                 return;
+        } else if (t->is_repeat) { /* The next repetition is the retry. */
+                plan(t, BY_NOTHING);
         } else if (verdict == VERDICT_GOOD && t->check == BY_CHAIN) {
                 t->is_withheld = t->is_from_file = false;
                 plan(t, BY_ISSUERS);
@@ -215,6 +218,24 @@ static void check_again(struct trust *t)
 {
         t->has_gap = false;
         plan(t, t->first_check);
+}
+
+/* Only the serial number is looked up. A lost CA is left alone, because the peers may trust no other. */
+void trust_repeat(struct trust *t, uint64_t now_usec, uint64_t every_usec)
+{
+        bool is_idle = !t->is_withheld && (t->state == TRUST_GOOD || (t->state == TRUST_UNCHECKABLE && t->has_gap));
+        bool has_serial = t->first_check == BY_SERIAL || t->first_check == BY_ISSUERS;
+
+        if (!is_idle || !has_serial || every_usec == 0 || every_usec == USEC_NEVER) {
+                t->repeat_usec = 0;
+        } else if (t->repeat_usec == 0 || t->repeat_usec > usec_add(now_usec, every_usec)) {
+                t->repeat_usec = usec_add(now_usec, every_usec);
+        } else if (t->repeat_usec <= now_usec) {
+                plan(t, BY_SERIAL);
+                t->is_repeat = true;
+                t->due_usec = now_usec; /* After an outage, an overdue check waits for its turn. */
+                t->repeat_usec = 0;
+        }
 }
 
 /* A lease needs no repetition, because it has regular lookups, and a login replaces it. */

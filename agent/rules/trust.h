@@ -62,6 +62,7 @@ struct trust_facts {
 struct trust {
         uint64_t since_usec; /* When the version was loaded or fetched. */
         uint64_t due_usec;   /* When the next check is sent. */
+        uint64_t repeat_usec; /* When `verify` next looks up a certificate; 0: never. */
         const char *reason;  /* A static string: why the version is broken, or cannot be confirmed. */
         enum trust_state state : 8;
         enum trust_check check : 8;
@@ -74,6 +75,7 @@ struct trust {
         bool is_awaited : 1;  /* A template waits for the next fetch, and must be notified when that wait ends. */
         bool has_failed : 1;  /* That fetch has failed. */
         bool is_unmatched : 1; /* It is a chain that lacks the issuer of a newer certificate, so it may be out of date. */
+        bool is_repeat : 1;    /* `verify` has begun the pending check. */
 };
 
 void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_usec);
@@ -94,6 +96,7 @@ void trust_on_fetch_failed(struct trust *t);
 
 /* BAD needs a reason, and may come in any state. LATER needs retry_usec, and counts as DENIED if it comes too often. */
 void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *reason, uint64_t retry_usec);
+void trust_repeat(struct trust *t, uint64_t now_usec, uint64_t every_usec); /* Before each step. 0 and USEC_NEVER: never. */
 void trust_on_login(struct trust *t);
 void trust_on_vault_back(struct trust *t, uint64_t now_usec, uint64_t resume_usec); /* An overdue check waits until resume_usec. */
 void trust_on_new_ssh_ca(struct trust *t);
