@@ -1,0 +1,94 @@
+/* tests/sim/test_unclear_failures.c: the back-off after a failure that may be an outage or a wrong role. */
+#include <signal.h>
+
+#include "tests/sim/world.h"
+#include "tests/sim/world_outputs.h"
+
+#define REFUSED "1 error occurred: * Error 1044 (42000): Access denied for user 'vault'@'%' to database 'notes'"
+
+static void start_with(const char *error)
+{
+        world.token_s = 1e8;
+        world_at(DB)->status = 500;
+        world_at(DB)->error = error;
+        configure(SECRET(FILE_BLOCK("out")));
+}
+
+static void expect_repair_within(double seconds)
+{
+        world_at(DB)->status = 0;
+        world_run_for(seconds);
+        assert_non_null(world_served("db"));
+}
+
+static void early_repair_is_noticed_as_after_an_outage(void **state)
+{
+        start_with(REFUSED);
+        world_run_for(100);
+        expect_repair_within(16);
+        (void)state;
+}
+
+static void wrong_role_is_tried_less_and_less_often(void **state)
+{
+        start_with(REFUSED);
+        world_run_for(3600);
+        assert_in_range(world_asked(DB), 90, 170);
+        world_run_to(86400);
+        assert_in_range(world_asked(DB), 500, 900);
+        expect_repair_within(301);
+        (void)state;
+}
+
+static void earlier_outage_does_not_lengthen_the_wait(void **state)
+{
+        start_with("dial tcp: connection refused");
+        world_run_for(7200);
+        world_at(DB)->error = REFUSED;
+        world_run_for(20);
+        expect_repair_within(22);
+        (void)state;
+}
+
+static void rotation_shortens_the_wait_but_makes_no_attempt(void **state)
+{
+        unsigned before;
+
+        start_with(REFUSED);
+        world_run_for(30000);
+        before = world_asked(DB);
+        for (int i = 0; i < 300; i++) {
+                assert_int_equal(world_rotate("db"), 429);
+                world_run_for(1.01);
+        }
+        assert_in_range(world_asked(DB) - before, 17, 21);
+        expect_repair_within(301);
+        (void)state;
+}
+
+static void reload_shortens_the_wait(void **state)
+{
+        start_with(REFUSED);
+        world_run_for(30000);
+        for (unsigned before = world_asked(DB); world.running && world_asked(DB) == before;)
+                world_run_for(1);
+        world_run_for(1);
+        world_signal(SIGHUP);
+        expect_repair_within(16);
+        (void)state;
+}
+
+#define world_test(f) cmocka_unit_test_setup_teardown(f, world_setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                world_test(early_repair_is_noticed_as_after_an_outage),
+                world_test(wrong_role_is_tried_less_and_less_often),
+                world_test(earlier_outage_does_not_lengthen_the_wait),
+                world_test(rotation_shortens_the_wait_but_makes_no_attempt),
+                world_test(reload_shortens_the_wait),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
