@@ -124,6 +124,12 @@ static void start_process(struct supervisor *s, struct process *process)
                 exec_probe_start(&s->probes[i], &process->ports.addresses[i]);
 }
 
+/* Under docker run -t, ssh -t or script, a program may be reading the terminal. A background job that writes may be stopped. */
+static bool is_foreground_of_shell(void)
+{
+        return tcgetpgrp(STDERR_FILENO) == getpgrp() && getpgrp() != getsid(0) && getppid() != 1;
+}
+
 static void start_active(struct supervisor *s)
 {
         if (exec_sockets_listen(s->options, &s->context->sockets) != CTL_DONE) {
@@ -131,7 +137,7 @@ static void start_active(struct supervisor *s)
                 return;
         }
         /* Only on a terminal, because cron would mail the notes of a job that works as intended. */
-        if (!s->has_started && !s->options->is_pristine && isatty(STDERR_FILENO))
+        if (!s->has_started && !s->options->is_pristine && is_foreground_of_shell())
                 exec_env_note_inherited(s->context->env, environ);
         s->has_started = true;
         start_process(s, &s->active);

@@ -262,8 +262,8 @@ def test_inherited_token_and_replaced_variable_are_noted_only_on_a_terminal(shel
     def command(variables, options):
         return f"env {variables} leasekeeper exec {options} -- echo started"
 
-    def notes(variables, options):
-        terminal = Terminal(shell, *command(variables, options).split())
+    def notes(variables, options, flags="-mc"):
+        terminal = Terminal(shell, "sh", flags, command(variables, options) + "; exit")
         terminal.read_until(b"started")
         assert terminal.end() == 0
         return terminal.said.decode().splitlines()[:-1]
@@ -273,6 +273,7 @@ def test_inherited_token_and_replaced_variable_are_noted_only_on_a_terminal(shel
         "leasekeeper: echo inherits VAULT_TOKEN; unset it unless the program needs that token",
         "leasekeeper: echo inherits BAO_TOKEN; unset it unless the program needs that token",
         "leasekeeper: -env-all db replaces the inherited variable USERNAME; use -env to choose the names"]
+    assert notes(risky, "-env-all db", "-c") == []  # Without job control, as under ssh -t, a program may be reading the terminal.
     assert notes(risky, "-pristine -env-all db") == []
     assert notes(risky, "-env VAULT_TOKEN=db.password -env-format BAO_TOKEN={db.password:raw} -env USERNAME=db.username") == []
     assert notes("VAULT_TOKEN=leasekeeper-placeholder BAO_TOKEN= VAULT_TOKEN_FILE=x USERNAMES=x", "-env-all db") == []
