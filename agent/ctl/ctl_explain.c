@@ -212,13 +212,18 @@ static void print_credentials(const json_t *secret)
 
 static void print_secret(const json_t *secret, const struct ctl_who *who, const char *unit)
 {
-        const char *expires = json_str(secret, "expires_at");
+        const char *expires = json_str(secret, "expires_at"), *serial = json_str(secret, "serial_number");
         cleanup_buf struct buf when = BUF_INIT;
+        uint64_t kv_version;
 
         if (expires)
                 ctl_add_when(&when, expires);
         ctl_print("%s: %s, %s%s%s; from %s", json_str(secret, "name"), json_str(secret, "kind"),
                   json_str(secret, "state"), expires ? ", expires " : "", buf_text(&when), json_str(secret, "path"));
+        if (serial)
+                ctl_print("  serial number: %s", serial);
+        if (json_u64(secret, "kv_secret_version", &kv_version))
+                ctl_print("  version in Vault: %" PRIu64, kv_version);
         print_next(secret);
         ctl_print_holders(secret);
         ctl_print_unrevoked(secret, "  ");

@@ -89,6 +89,7 @@ int exec_env_take(struct exec_env *env, const char *secret, uint64_t version, co
 void exec_env_lose(struct exec_env *env, const char *secret); /* its version has ended */
 bool exec_env_is_whole(const struct exec_env *env);           /* is each secret there, and none lost? */
 bool exec_env_has_news(const struct exec_env *env);           /* has a variable changed since exec_env_told()? */
+char *exec_env_news(const struct exec_env *env);              /* new: " (changed: db, tls)"; "" with only one secret */
 void exec_env_told(struct exec_env *env);
 void exec_env_set_leased(struct exec_env *env, const char *secret);
 uint64_t exec_env_next_hold(struct exec_env *env, size_t i); /* The replaced lease that the program has, once; or 0. */

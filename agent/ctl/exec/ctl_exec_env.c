@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "agent/ctl/ctl.h"
+#include "common/buf.h"
 #include "common/json/env_text.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -386,6 +387,18 @@ bool exec_env_has_news(const struct exec_env *env)
                         return true;
         }
         return false;
+}
+
+char *exec_env_news(const struct exec_env *env)
+{
+        struct buf b = BUF_INIT;
+
+        for (size_t i = 0; env->len > 1 && i < env->len; i++) {
+                if (env->givers[i].is_news)
+                        buf_printf(&b, "%s%s", b.len > 0 ? ", " : " (changed: ", env->givers[i].name);
+        }
+        buf_str(&b, b.len > 0 ? ")" : "");
+        return buf_take(&b);
 }
 
 void exec_env_told(struct exec_env *env)

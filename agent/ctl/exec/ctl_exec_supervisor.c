@@ -147,10 +147,17 @@ static void start_active(struct supervisor *s)
                 exec_watch_started(s->context->watch);
 }
 
+static void report_change(const struct supervisor *s, const char *action)
+{
+        cleanup_free char *news = exec_env_news(s->context->env);
+
+        ctl_note("secrets have changed; %s %s%s", action, s->program, news);
+}
+
 static void start_spare(struct supervisor *s)
 {
         if (s->plan.failures == 0)
-                ctl_note("secrets have changed; starting a second %s", s->program);
+                report_change(s, "starting a second");
         start_process(s, &s->spare);
         exec_watch_launched(s->context->watch);
 }
@@ -243,7 +250,7 @@ static void take_step(struct supervisor *s, enum exec_step step, uint64_t now)
                 signal_spare(s, s->options->restart_signo);
                 break;
         case EXEC_HOLD:
-                ctl_note("secrets have changed; restarting %s", s->program);
+                report_change(s, "restarting");
                 exchange(s);
                 break;
         case EXEC_FALL_BACK:
