@@ -135,7 +135,9 @@ int ctl_unreachable(const char *socket, int err)
                                 "for another socket",
                                 socket);
         case -EACCES:
-                return ctl_fail("%s: permission denied; check the socket's mode and that you are in its group", socket);
+                return ctl_fail("%s: permission denied; check the socket's mode and that the application is in its "
+                                "group. An operator needs sudo, or -socket with a listener for the operators group",
+                                socket);
         case -ETIMEDOUT: return ctl_fail("%s: timed out waiting for the agent", socket);
         case -EPIPE: return ctl_fail("%s: the agent has closed the connection", socket);
         case -EPROTO:
