@@ -249,6 +249,9 @@ static char *refusal(const struct http_conn *conn, int status, const char *detai
         (void)conn;
         socket_metrics_count(o->metrics, ENDPOINT_NONE, status);
         *ret_type = "application/json";
+        if (status == 413 && o->ctx.config->proxies_len > 0)
+                detail = "the request's body is too large; a user of the proxy may send up to max_body_bytes of the "
+                         "limits block";
         return socket_error_body(detail);
 }
 

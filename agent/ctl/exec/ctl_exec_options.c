@@ -50,6 +50,13 @@ static const struct option options[] = {
         {0},
 };
 
+static bool is_socket_option(const char *word)
+{
+        const char *name = word + strspn(word, "-");
+
+        return name > word && (strcmp(name, "socket") == 0 || strncmp(name, "socket=", 7) == 0);
+}
+
 static int refuse(char **ret_error, char *error)
 {
         *ret_error = error;
@@ -282,6 +289,8 @@ int exec_options_read(char *const *args, struct exec_options *ret, char **ret_er
 
                 if (option < 0)
                         return refuse(ret_error, mem_printf("%s requires a value", *args));
+                if (option == 0 && is_socket_option(*args))
+                        return refuse(ret_error, mem_strdup("put -socket PATH before exec"));
                 if (option == 0)
                         return refuse(ret_error, mem_printf("exec has no option %s; put -- before the program", *args));
                 if (read_value(ret, option, value, ret_error) < 0)

@@ -182,6 +182,8 @@ static void report_failure(struct supervisor *s, uint64_t now)
 
         ctl_note("the new %s %s; the old one keeps serving, and another follows in %d s", s->program, why,
                  (int)((s->plan.retry_usec - now) / USEC_PER_SEC));
+        if (s->plan.failures == 2 && !spare->start_err && !spare->child.pid)
+                ctl_note("if two copies of %s cannot run at once, remove -overlap", s->program);
         exec_watch_failed(s->context->watch);
 }
 

@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <string.h>
 #include <sys/random.h>
+#include <unistd.h>
 
 #include "agent/ctl/ctl.h"
 #include "common/client/leasekeeper.h"
@@ -149,12 +150,15 @@ static void explain_wait(struct exec_watch *w)
 static void on_down(struct exec_watch *w, const char *reason)
 {
         cleanup_json json_t *secrets = w->has_started ? NULL : fetch_list(w, "/agent/v1/secrets", "secrets");
+        bool is_absent = w->agent == AGENT_SILENT && access(w->socket, F_OK) < 0;
 
         w->agent = AGENT_DOWN;
         if (secrets)
                 check_rights(w, secrets);
         if (w->code == CTL_DONE)
                 ctl_note("%s; waiting for the agent", reason);
+        if (is_absent)
+                ctl_note("if the agent has another socket, put -socket PATH before exec");
 }
 
 static void on_skipped(const struct exec_watch *w, const struct lk_event *e)
