@@ -11,6 +11,10 @@ INCLUDES = [  # the file, what it includes, the check, is it refused?
     ("common/x.c", "common/http/server/http_server.h", lint.check_floors, True),
     ("common/x.c", "common/buf.h", lint.check_floors, False),
     ("common/http/x.c", "agent/config/config.h", lint.check_floors, True),
+    ("common/http/server/x.c", "common/http/server/http_server.h", lint.check_floors, False),
+    ("common/http/server/x.c", "common/http/client/http_client.h", lint.check_floors, True),
+    ("common/http/client/x.c", "common/http/server/http_server.h", lint.check_floors, True),
+    ("common/http/client/x.c", "common/http/client/http_client.h", lint.check_floors, False),
     ("agent/rules/x.c", "agent/login/auth.h", lint.check_floors, True),
     ("agent/output/x.c", "agent/keeper/keepers.h", lint.check_floors, True),
     ("agent/output/x.c", "agent/store/store.h", lint.check_floors, False),
@@ -82,6 +86,15 @@ CODE += [({name: text}, lint.check_paths, is_refused) for name, text, is_refused
     ("common/secret.c", "int fd = open(other, O_RDONLY);\n", True),
     ("common/secret.c", "int a = open(path, O_RDONLY), b = open(path, O_WRONLY);\n", True),
     ("common/secret.c", "int fd;\n", True),
+]]
+CODE += [(dict.fromkeys(names, ""), lint.check_test_layout, is_refused) for names, is_refused in [
+    (["tests/unit/test_a.c"], True),
+    (["tests/unit/support_a.h"], True),
+    (["tests/integration/agent/test_a.py"], True),
+    (["tests/integration/agent/host/test_a.py", "tests/integration/app/test_b.py"], False),
+    (["tests/unit/agent/test_a.c", "tests/unit/common/fs/test_a.c"], True),
+    (["tests/unit/agent/test_a.c", "tests/unit/common/fs/test_b.c", "tests/sim/test_a.c"], False),
+    (["tests/unit/agent/fixture.h", "tests/unit/app/fixture.h"], False),
 ]]
 
 METRIC = 'metrics_add(m, METRIC_GAUGE,\n "app_up", "Help.");\nlog_warn("%s: the disk is " "full", path);\n'
