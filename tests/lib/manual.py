@@ -26,7 +26,11 @@ def tutorial_steps(text):
 
 def code_of(page, beginning):
     """Return the one code block or inline command of a page that has this beginning."""
-    pieces = re.findall(r"^```\w*\n(.*?)^```$|`([^`\n]+)`", pathlib.Path(TOP, page).read_text(), re.M | re.S)
+    return code_in(pathlib.Path(TOP, page).read_text(), beginning)
+
+
+def code_in(text, beginning):
+    pieces = re.findall(r"^```\w*\n(.*?)^```$|`([^`\n]+)`", text, re.M | re.S)
     (code,) = {block or inline for block, inline in pieces if (block or inline).startswith(beginning)}
     return code
 

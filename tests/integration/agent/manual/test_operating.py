@@ -4,7 +4,6 @@ import json
 import os
 import pathlib
 import re
-import shlex
 import shutil
 import subprocess
 import textwrap
@@ -12,57 +11,18 @@ import time
 
 import pytest
 
-from daemons import base_env, bin_dir, policy_of
+from daemons import base_env
 from lease_support import CALM, Made, accessor, block, relaunch, reload, status_of, token_lives, unix_time, user_of
 from manual import code_of, replace_all
-from programs import bao_program
-from servers import TOP, Process, free_port, wait_until
+from operating import add_blocks, background, code, output_of, restart, run
+from servers import TOP, free_port, wait_until
 
 pytestmark = pytest.mark.vault
 
-PAGE = "docs/OPERATING.md"
 ODD_VALUES = {
     "single": "it's '' '", "double": 'say "hi"', "lines": "one\n\ntwo\n", "command": "$(echo run) `echo run`",
     "variable": "$HOME ${HOME} $0", "backslashes": "\\n \\\\ \\$ \\\" \\\n\\", "unicode": "pä€😀\u2028", "empty": "",
     "spaces": " \t* ; & # ! <a> ", "number": 5432, "odd-key; $(x)": "a"}
-
-
-def shell_arguments(stand, script, **replacements):
-    """Return the arguments of subprocess.run() for a script of the page, with the names and users of this stand."""
-    agent, names, ids = stand.agent, stand.names, stand.ids
-    client = stand.scratch.program(os.path.join(bin_dir(), "leasekeeper"), ids.app)
-    script = replace_all(script, {
-        "runuser -u myapp --": shlex.join(ids.prefix(ids.app)), "runuser -u shop --": shlex.join(ids.prefix(ids.stranger)),
-        "/run/leasekeeper": agent.run_dir, "/etc/leasekeeper": agent.conf, "role/notes": f"role/{names.role}",
-        "!= notes": f"!= {names.role}", "database/creds/notes": names.creds_path, **replacements})
-    env = {**base_env(), "PATH": f"{os.path.dirname(client)}:/usr/bin:/bin", "LEASEKEEPER_SOCKET": agent.socket,
-           "HOME": stand.scratch.root, "VAULT_ADDR": stand.bao.address, "VAULT_CACERT": stand.bao.ca_file,
-           "VAULT_TOKEN": stand.vault.token}
-    return {"args": ["bash", "-eo", "pipefail", "-c", f'vault() {{ {shlex.quote(bao_program())} "$@"; }}\n{script}'], "env": env}
-
-
-def run(stand, script, **replacements):
-    arguments = shell_arguments(stand, script, **replacements)
-    return subprocess.run(**arguments, cwd="/", capture_output=True, text=True, check=False, timeout=120)
-
-
-def output_of(stand, script, **replacements):
-    done = run(stand, script, **replacements)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
-
-
-def add_blocks(stand, text):
-    """Add blocks to the agent's configuration, and write the policy for it."""
-    stand.agent.config.secrets = text
-    stand.agent.write_config()
-    stand.vault.call("PUT", f"sys/policies/acl/{stand.names.policy}", {"policy": policy_of(stand.agent.config_file)})
-
-
-def restart(agent):
-    assert agent.stop() == 0
-    agent.write_config()
-    relaunch(agent)
 
 
 @pytest.mark.root
@@ -70,9 +30,9 @@ def test_second_application_reads_only_its_own_secret(stand):
     agent, ids = stand.provision(**CALM).start_agent(), stand.ids
     user, path = user_of(stand), f"{stand.names.kv1_mount}/shop"
     stand.vault.write(path, {"key": "of the shop"})
-    add_blocks(stand, replace_all(code_of(PAGE, 'listener "unix"'), {
+    add_blocks(stand, replace_all(code("second application", 'listener "unix"'), {
         "/run/leasekeeper": agent.run_dir, "kv/shop": path, '= "shop"': f'= "{ids.stranger}"'}))
-    _, _, read = code_of(PAGE, "usermod -aG shop").splitlines()
+    _, _, read = code("second application", "usermod -aG shop").splitlines()
     agent.prefix = ids.prefix(agent.uid, [ids.app_group, ids.stranger])
     os.chmod(agent.run_dir, 0o755)  # As in the packaged unit.
     restart(agent)
@@ -100,14 +60,14 @@ def test_leases_survive_a_new_ca_and_a_new_address(own_stand):
         assert (accessor(stand), user_of(stand), agent.versions()["tls"]) == before
 
     bao._make_certificates()
-    output_of(stand, code_of(PAGE, "cat new-ca.pem"), **{"new-ca.pem": bao.ca_file})
+    output_of(stand, code("new address or CA", "cat new-ca.pem"), **{"new-ca.pem": bao.ca_file})
     bao.stop()
     bao.start()
     assert_unchanged()
 
     port = free_port()
     new = f"https://127.0.0.1:{port}"
-    both = re.fullmatch(r'address = "(.*)"\n', code_of(PAGE, "address = "))[1]
+    both = re.fullmatch(r'address = "(.*)"\n', code("new address or CA", "address = "))[1]
     agent.address = replace_all(both, {"https://new.example.org:8200": new, "https://old.example.org:8200": bao.address})
     agent.write_ca(bao.ca_file)  # The old CA is removed.
     restart(agent)
@@ -128,7 +88,7 @@ def test_leases_survive_a_new_ca_and_a_new_address(own_stand):
 def test_current_user_and_its_age_are_shown(stand):
     began = time.time()
     stand.provision(**CALM).start_agent()
-    shown = output_of(stand, code_of(PAGE, "runuser -u myapp -- leasekeeper get"))
+    shown = output_of(stand, code("does my application have", "runuser -u myapp -- leasekeeper get"))
     user, issued_at = re.fullmatch(r"(.*)(\d{4}-\d\d-\d\dT.*)\n", shown).groups()
     assert stand.users() == {user} and began - 1 <= unix_time(issued_at) <= time.time()
 
@@ -141,11 +101,11 @@ def test_stolen_secret_id_and_its_tokens_stop_working(stand):
     login = anybody.write("auth/approle/login", stolen)["auth"]
     thiefs_user = anybody.with_token(login["client_token"]).read(names.creds_path)["data"]["username"]
 
-    (old,) = json.loads(output_of(stand, code_of(PAGE, "vault list auth/approle").replace("list", "list -format=json")))
-    store = code_of(PAGE, "# systemd\nid=").partition("# Compose\n")[2]
+    (old,) = json.loads(output_of(stand, code("replace the secret ID", "vault list auth/approle").replace("list", "list -format=json")))
+    store = code("replace the secret ID", "# systemd\nid=").partition("# Compose\n")[2]
     output_of(stand, store, **{"role/myapp": f"role/{names.role}", "agent/secret-id": agent.dir / "secret-id"})
     output_of(stand, "leasekeeper relogin")
-    output_of(stand, code_of(PAGE, "vault write auth/approle/role/notes/secret-id-accessor"), ACCESSOR=old)
+    output_of(stand, code("replace the secret ID", "vault write auth/approle/role/notes/secret-id-accessor"), ACCESSOR=old)
     assert anybody.raw("POST", "auth/approle/login", stolen)[0] == 400
     assert token_lives(stand, login["accessor"]) and thiefs_user in stand.users()
 
@@ -154,21 +114,19 @@ def test_stolen_secret_id_and_its_tokens_stop_working(stand):
     revoke = re.search(r"^ +vault list .*?^ +done$", pathlib.Path(TOP, "docs/SECURITY.md").read_text(), re.M | re.S)[0]
     output_of(stand, textwrap.dedent(revoke), **{"| while": f"| grep -F -e {' -e '.join(ours)} | while"})
     assert not any(token_lives(stand, one) for one in ours)
-    output_of(stand, code_of(PAGE, "leasekeeper relogin; "))
+    output_of(stand, code("secret ID was stolen", "leasekeeper relogin; "))
     wait_until("only a new user", lambda: stand.users() == {user_of(stand)})
 
 
 def test_backup_keeps_a_new_user_across_rotations(stand):
     """A limit of 0 stands in for the default hour, which the backup outlasts."""
     agent = stand.provision(**CALM).start_agent(grace="1s", mint_burst=10, db_extra='keep_limit = "0s"')
-    first, log = user_of(stand), agent.dir / "backup.log"
-    agent.config.db_extra = code_of(PAGE, "keep_limit = ")
+    first = user_of(stand)
+    agent.config.db_extra = code("protect a backup", "keep_limit = ")
     assert reload(agent).status == 200
 
-    script = code_of(PAGE, "leasekeeper rotate db\nrunuser").replace("runuser", "exec runuser")
-    arguments = shell_arguments(stand, script, **{"/opt/backup": "sh -c 'echo user=$DB_USER; exec sleep 600'"})
-    job = Process("backup", arguments["args"], log, arguments["env"])
-    try:
+    script = code("protect a backup", "leasekeeper rotate db\nrunuser").replace("runuser", "exec runuser")
+    with background(stand, "backup", script, **{"/opt/backup": "sh -c 'echo user=$DB_USER; exec sleep 600'"}) as job:
         user = job.wait_for("the job", lambda: re.search(r"user=(\S+)\n", job.log_text()))[1]
         assert user != first
         wait_until("the first user to be dropped", lambda: stand.users() == {user})
@@ -177,8 +135,6 @@ def test_backup_keeps_a_new_user_across_rotations(stand):
         run(stand, "leasekeeper rotate db")  # It may have to wait for the grace period.
         wait_until("a later user to be dropped", lambda: second not in stand.users())
         assert user in stand.users() and job.running() and job.log_text().count("user=") == 1
-    finally:
-        job.stop()
 
 
 def sourced(shell, path):
@@ -192,7 +148,7 @@ def test_template_quotes_odd_values_for_a_shell(stand):
     agent, names = stand.provision(**CALM).make_agent(), stand.names
     path = f"{names.kv2_mount}/api"
     stand.vault.write(f"{names.kv2_mount}/data/api", {"data": ODD_VALUES})
-    template = replace_all(code_of(PAGE, "template {"), {
+    template = replace_all(code("merge, rename", "template {"), {
         "/run/leasekeeper/out": agent.out, "myapp": stand.ids.app_group, "database/creds/notes": names.creds_path, "kv/api": path})
     add_blocks(stand, template + block(stand, "api", path, f'file "{agent.out}/format.env" {{ format = "env" }}'))
     agent.start()
@@ -213,14 +169,10 @@ def test_program_starts_by_itself_once_vault_is_unsealed(own_stand):
     stand.bao.seal()
     agent.launch()
     agent.process.wait_for("the socket", lambda: agent.health() == 503)
-    arguments = shell_arguments(stand, "exec runuser -u myapp -- leasekeeper exec -env-all db -- printenv USERNAME")
-    job = Process("exec", arguments["args"], agent.dir / "exec.log", arguments["env"])
-    try:
+    with background(stand, "exec", "exec runuser -u myapp -- leasekeeper exec -env-all db -- printenv USERNAME") as job:
         job.wait_for("exec to wait", lambda: "waiting" in job.log_text())
         stand.bao.unseal()
         assert job.popen.wait(120) == 0 and job.log_text().splitlines()[-1] == user_of(stand)
-    finally:
-        job.stop()
 
 
 def test_start_without_the_removed_secret_id_has_a_documented_message(stand):
