@@ -180,7 +180,9 @@ def test_help_names_every_target():
     internal = {"binaries", "browser", "deps-demo", "fuzz-targets", "lint-flags", "sanitized-example", "static-bin", "test-programs"}
     targets = set(" ".join(declared).split()) - internal
     assert "demo" in targets
-    assert not targets - set(re.findall(r"[\w-]+", run("make", "help").stdout))
+    text = run("make", "--no-print-directory", "help").stdout
+    assert not targets - set(re.findall(r"[\w-]+", text))
+    assert len(text.splitlines()) <= 50 and "tests/README.md" in text
 
 
 @pytest.mark.mysql
