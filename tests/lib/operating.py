@@ -55,7 +55,7 @@ def output_of(stand, script, **replacements):
 
 @contextlib.contextmanager
 def background(stand, name, script, **replacements):
-    """Yield the Process of a script, and stop it afterwards. The script must `exec` its last command, so that the signal reaches it."""
+    """Yield the Process of a script, and stop it afterwards. The script must `exec` its last command to get the signal."""
     arguments = shell_arguments(stand, script, **replacements)
     job = Process(name, arguments["args"], stand.agent.dir / f"{name}.log", arguments["env"])
     try:

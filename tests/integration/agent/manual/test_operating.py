@@ -101,7 +101,7 @@ def test_stolen_secret_id_and_its_tokens_stop_working(stand):
     login = anybody.write("auth/approle/login", stolen)["auth"]
     thiefs_user = anybody.with_token(login["client_token"]).read(names.creds_path)["data"]["username"]
 
-    (old,) = json.loads(output_of(stand, code("replace the secret ID", "vault list auth/approle").replace("list", "list -format=json")))
+    (old,) = json.loads(output_of(stand, code("replace the secret ID", "vault list").replace("list", "list -format=json")))
     store = code("replace the secret ID", "# systemd\nid=").partition("# Compose\n")[2]
     output_of(stand, store, **{"role/myapp": f"role/{names.role}", "agent/secret-id": agent.dir / "secret-id"})
     output_of(stand, "leasekeeper relogin")
