@@ -245,14 +245,14 @@ static enum http_rank rank(const struct peer *peer, void *arg)
 static char *refusal(const struct http_conn *conn, int status, const char *detail, const char **ret_type, void *arg)
 {
         struct output_socket *o = arg;
+        cleanup_free char *advice = NULL;
 
-        (void)conn;
         socket_metrics_count(o->metrics, ENDPOINT_NONE, status);
         *ret_type = "application/json";
-        if (status == 413 && o->ctx.config->proxies_len > 0)
-                detail = "the request's body is too large; a user of the proxy may send up to max_body_bytes of the "
-                         "limits block";
-        return socket_error_body(detail);
+        if (status == 413 && http_conn_body_max(conn) > unix_limits.body_max) /* Only body_max() raises the limit. */
+                advice = mem_printf("%s; max_body_bytes in the agent's limits block allows %zu bytes", detail,
+                                    http_conn_body_max(conn));
+        return socket_error_body(advice ? advice : detail);
 }
 
 /* Only a user of the proxy can make the agent hold a large request. */

@@ -183,6 +183,11 @@ const struct peer *http_conn_peer(const struct http_conn *c)
         return c->peer;
 }
 
+size_t http_conn_body_max(const struct http_conn *c)
+{
+        return c->request.body_max;
+}
+
 const void *http_conn_data(const struct http_conn *c)
 {
         return c->data;
