@@ -75,9 +75,20 @@ static bool is_given(const struct config_secret *s, bool has_socket)
 
 #define ADD_LISTENER "listener \"tcp\" { address = \"127.0.0.1:8100\"  tls_disable = true }"
 
+/* Return: borrowed: "listener ADDRESS" for the first one that stays closed because of its address; NULL if there is none. */
+static const char *remote_listener(const struct config_findings *f)
+{
+        for (size_t i = 0; i < f->changes_len; i++)
+                if (strstr(f->changes[i].effect, "not on a loopback address"))
+                        return f->changes[i].subject;
+        return NULL;
+}
+
 /* The only output is a sink, or a proxy that cannot act. */
 static void refuse_token_output(struct config_reader *r)
 {
+        const char *listener = r->has_socket ? NULL : remote_listener(r->findings);
+        bool has_proxy = r->auto_token || r->config->proxies_len > 0;
         const char *proxy =
                 !r->compat
                         ? "proxy \"NAME\" { allow { user = \"...\" }  path \"MOUNT/*\" { capabilities = [\"read\"] } }"
@@ -89,6 +100,12 @@ static void refuse_token_output(struct config_reader *r)
                                 "the only output is %s, but this agent never writes its token, and its proxy ends with "
                                 "exit_after_auth; keep the agent running, or add template or secret blocks",
                                 r->has_sink ? "a sink" : "a proxy");
+        else if (listener)
+                config_error_at(r, r->top,
+                                "the proxy cannot use %.100s, because it is not on a loopback address; a client must "
+                                "share the agent's network namespace or use a UNIX socket, so listen on 127.0.0.1 or "
+                                "add listener \"unix\"%s%s",
+                                listener, has_proxy ? "" : "; also add ", has_proxy ? "" : proxy);
         else
                 config_error_at(
                         r, r->top,
