@@ -40,7 +40,7 @@ static const struct phrase habits[] = {
         {"revoke", "the previous version has been replaced, and its grace period ends then"},
         {"stale", "it should have been renewed by then"},
         {"lose", "it expires then, and there is no replacement"},
-        {"drop", "a replaced lease expires then"},
+        {"drop", "a replaced lease expires then, and the agent forgets it"},
         {"wait for Vault", "Vault is not responding"},
         {"wait for the mint budget", "its rate limit for new credentials (mint_burst) has been reached"},
 };

@@ -43,6 +43,8 @@ static char *next_text(const json_t *secret)
         }
         if (why && *why)
                 buf_printf(&b, " (%s)", why);
+        else if (action && strcmp(action, "drop") == 0) /* It does not mean DROP USER. */
+                buf_str(&b, " (forget a replaced lease)");
         return buf_take(&b);
 }
 

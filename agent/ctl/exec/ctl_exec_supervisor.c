@@ -124,10 +124,13 @@ static void start_process(struct supervisor *s, struct process *process)
                 exec_probe_start(&s->probes[i], &process->ports.addresses[i]);
 }
 
-/* Under docker run -t, ssh -t or script, a program may be reading the terminal. A background job that writes may be stopped. */
+/*
+ * A terminal does not prove that a person reads it: ssh -t, docker run -t and script capture it. An interactive shell gives each
+ * job its own process group, but so does a container's init, whose session is 1. A background job that writes may be suspended.
+ */
 static bool is_foreground_of_shell(void)
 {
-        return tcgetpgrp(STDERR_FILENO) == getpgrp() && getpgrp() != getsid(0) && getppid() != 1;
+        return tcgetpgrp(STDERR_FILENO) == getpgrp() && getpgrp() != getsid(0) && getsid(0) > 1;
 }
 
 static void start_active(struct supervisor *s)
@@ -136,7 +139,7 @@ static void start_active(struct supervisor *s)
                 fail(s, CTL_FAILED);
                 return;
         }
-        /* Only on a terminal, because cron would mail the notes of a job that works as intended. */
+        /* The notes are only for a person, because cron would mail those of a job that works as intended. */
         if (!s->has_started && !s->options->is_pristine && is_foreground_of_shell())
                 exec_env_note_inherited(s->context->env, environ);
         s->has_started = true;
@@ -180,7 +183,7 @@ static void report_failure(struct supervisor *s, uint64_t now)
                                  : spare->child.pid ? mem_printf("is not ready (%s)", slowest_probe(s)->why)
                                                     : mem_printf("exited with status %d", spare->child.code);
 
-        ctl_note("the new %s %s; the old one keeps serving, and another follows in %d s", s->program, why,
+        ctl_note("the new %s %s; the old one keeps serving, and the next attempt starts in %d s", s->program, why,
                  (int)((s->plan.retry_usec - now) / USEC_PER_SEC));
         if (s->plan.failures == 2 && !spare->start_err && !spare->child.pid)
                 ctl_note("if two copies of %s cannot run at once, remove -overlap", s->program);

@@ -150,14 +150,14 @@ static void explain_wait(struct exec_watch *w)
 static void on_down(struct exec_watch *w, const char *reason)
 {
         cleanup_json json_t *secrets = w->has_started ? NULL : fetch_list(w, "/agent/v1/secrets", "secrets");
-        bool is_absent = w->agent == AGENT_SILENT && access(w->socket, F_OK) < 0;
+        bool is_first = w->agent == AGENT_SILENT;
 
         w->agent = AGENT_DOWN;
         if (secrets)
                 check_rights(w, secrets);
         if (w->code == CTL_DONE)
                 ctl_note("%s; waiting for the agent", reason);
-        if (is_absent)
+        if (is_first && strcmp(w->socket, CTL_DEFAULT_SOCKET) == 0 && access(w->socket, F_OK) < 0 && errno == ENOENT)
                 ctl_note("if the agent has another socket, put -socket PATH before exec");
 }
 
