@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "agent/agent_parts.h"
+#include "agent/api/own_socket.h"
 #include "agent/config/config_method.h"
 #include "agent/token_command.h"
 #include "common/log.h"
@@ -13,7 +14,7 @@
 
 struct revoke_socket {
         struct agent *agent;
-        char *path;
+        struct own_socket *file;
         int listen_fd, client_fd;
         struct loop_watch *listen_watch, *client_watch;
 };
@@ -71,7 +72,7 @@ struct revoke_socket *agent_revoke_listen(struct agent *a)
                 return NULL;
         }
         s = mem_new(sizeof(*s));
-        *s = (struct revoke_socket){.agent = a, .path = mem_strdup(path), .listen_fd = fd, .client_fd = -1};
+        *s = (struct revoke_socket){.agent = a, .file = own_socket_new(path), .listen_fd = fd, .client_fd = -1};
         s->listen_watch = loop_watch_new(a->loop, fd, LOOP_READ, on_connection, s);
         return s;
 }
@@ -89,12 +90,11 @@ void agent_revoke_close(struct revoke_socket *s)
 {
         if (!s)
                 return;
-        (void)unlink(s->path);
+        own_socket_free(s->file);
         if (s->agent->revoke_requested)
                 (void)send(s->client_fd, outcome(s->agent), strlen(outcome(s->agent)), MSG_NOSIGNAL);
         drop_client(s);
         loop_watch_free(s->listen_watch);
         close(s->listen_fd);
-        mem_free(s->path);
         mem_free(s);
 }

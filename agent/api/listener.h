@@ -6,6 +6,7 @@
 
 struct health;
 struct output_socket;
+struct own_socket;
 
 struct listener {
         const struct listener_kind *kind;
@@ -62,11 +63,8 @@ extern const struct listener_kind listener_credential; /* LoadCredential= of sys
 /* --- listener_unix.c, for whoever else listens on a path --- */
 void listener_check_path(struct config_reader *r, const struct hcl_node *node, struct listener_block *block);
 void listener_check_machine(struct config_reader *r, const struct listener *l);
-/* ret_path: new: to be unlinked at the end; NULL: the service manager's. -errno, logged. */
-int listener_open_path(const struct listener *l, int *ret_fd, char **ret_path);
-struct own_socket *own_socket_new(char *path); /* Steals that path. NULL gives NULL, which the next two accept. */
-void own_socket_troubles(void *self, struct health *h);
-void own_socket_free(void *self); /* It unlinks only this agent's socket. */
+/* ret_socket: new; NULL if the socket belongs to the service manager. Return: 0 or -errno, logged. */
+int listener_open_path(const struct listener *l, int *ret_fd, struct own_socket **ret_socket);
 
 extern const struct config_schema listener_keys; /* those of Vault Agent's listeners */
 /* Closes the listener if it has a restriction that it cannot enforce. */

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "agent/api/unit_credentials.h"
+#include "agent/api/own_socket.h"
 #include "agent/api/socket.h"
 #include "common/mem.h"
 
@@ -123,13 +124,13 @@ struct opened {
 static int open_listener(struct output_socket *o, const struct listener *l, void **ret_self)
 {
         struct opened *self;
-        char *path;
-        int fd, err = listener_open_path(l, &fd, &path);
+        struct own_socket *file = NULL;
+        int fd, err = listener_open_path(l, &fd, &file);
 
         if (err < 0)
                 return err;
         self = mem_new(sizeof(*self));
-        self->socket = own_socket_new(path);
+        self->socket = file;
         self->credentials = unit_credentials_new(&o->ctx, o->audit, fd);
         *ret_self = self;
         return 0;
@@ -146,6 +147,7 @@ static void close_listener(void *opened)
 
 static void reconfigure(void *opened)
 {
+        own_socket_check(((struct opened *)opened)->socket);
         unit_credentials_look(((struct opened *)opened)->credentials);
 }
 

@@ -2,7 +2,6 @@
 #include "agent/api/listener.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -10,9 +9,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "agent/api/own_socket.h"
 #include "agent/api/socket.h"
 #include "agent/config/config_host.h"
-#include "agent/store/health.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/sys/sdnotify.h"
@@ -165,12 +164,12 @@ static int give_to_user(const struct listener *l)
         return err;
 }
 
-int listener_open_path(const struct listener *l, int *ret_fd, char **ret_path)
+int listener_open_path(const struct listener *l, int *ret_fd, struct own_socket **ret_socket)
 {
         int fd, err = take_over(l, ret_fd);
 
         if (err != -ENOENT) {
-                *ret_path = NULL;
+                *ret_socket = NULL;
                 return err;
         }
         err = unixsock_listen(l->address, l->socket_mode, l->socket_gid, SOCKET_BACKLOG, &fd);
@@ -186,70 +185,16 @@ int listener_open_path(const struct listener *l, int *ret_fd, char **ret_path)
         }
         log_info("%s on %s", l->metrics_only ? "metrics and health" : "listening", l->address);
         *ret_fd = fd;
-        *ret_path = mem_strdup(l->address);
+        *ret_socket = own_socket_new(l->address);
         return 0;
-}
-
-struct own_socket {
-        char *path;
-        int file_fd; /* The socket's file, under whatever name it has now; -1 if it could not be opened. */
-};
-
-struct own_socket *own_socket_new(char *path)
-{
-        struct own_socket *s = path ? mem_new(sizeof(*s)) : NULL;
-
-        if (s)
-                *s = (struct own_socket){.path = path, .file_fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC)};
-        return s;
-}
-
-/* Return: false if the path is known not to lead to this socket. */
-static bool is_at_its_path(const struct own_socket *s, struct stat *ret_own)
-{
-        struct stat st;
-
-        if (fstat(s->file_fd, ret_own) < 0)
-                return true;
-        if (lstat(s->path, &st) < 0)
-                return errno != ENOENT;
-        return st.st_dev == ret_own->st_dev && st.st_ino == ret_own->st_ino;
-}
-
-/* This only reports, because the path may have been freed for another agent. A renamed socket still serves. */
-void own_socket_troubles(void *self, struct health *h)
-{
-        const struct own_socket *s = self;
-        cleanup_free char *detail = NULL;
-        struct stat own;
-
-        if (!s || is_at_its_path(s, &own) || own.st_nlink > 0)
-                return;
-        detail = mem_printf("%s was deleted or replaced, so new clients cannot connect; restart the agent", s->path);
-        health_of_agent(h, "listener", "its socket has disappeared", detail);
-}
-
-void own_socket_free(void *self)
-{
-        struct own_socket *s = self;
-        struct stat own;
-
-        if (!s)
-                return;
-        if (is_at_its_path(s, &own))
-                unlink(s->path);
-        if (s->file_fd >= 0)
-                close(s->file_fd);
-        mem_free(s->path);
-        mem_free(s);
 }
 
 static int open_socket(struct output_socket *o, const struct listener *l, void **ret_self)
 {
-        char *path = NULL;
-        int fd, err = listener_open_path(l, &fd, &path);
+        struct own_socket *file = NULL;
+        int fd, err = listener_open_path(l, &fd, &file);
 
-        *ret_self = own_socket_new(path);
+        *ret_self = file;
         if (err == 0)
                 socket_serve(o, l, fd);
         return err;
@@ -263,5 +208,6 @@ const struct listener_kind listener_unix = {
         .check_machine = listener_check_machine,
         .open = open_socket,
         .close = own_socket_free,
+        .reconfigure = own_socket_check,
         .troubles = own_socket_troubles,
 };

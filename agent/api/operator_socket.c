@@ -5,10 +5,9 @@
 #include "agent/api/operator_socket.h"
 
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "agent/api/listener.h"
+#include "agent/api/own_socket.h"
 #include "agent/api/socket.h"
 #include "common/http/server/http_server.h"
 #include "common/log.h"
@@ -21,7 +20,7 @@ struct operator_socket {
         struct http_server *server; /* NULL if listening failed. */
         struct loop_timer *reopen;
         char *path;
-        struct stat bound;
+        struct own_socket *file;
 };
 
 static bool has_listener_for_operators(const struct config *config)
@@ -38,10 +37,8 @@ static bool has_listener_for_operators(const struct config *config)
 /* If the directory was deleted, the path may now be another agent's socket. */
 static void stop_listening(struct operator_socket *s)
 {
-        struct stat st;
-
-        if (s->server && lstat(s->path, &st) == 0 && st.st_dev == s->bound.st_dev && st.st_ino == s->bound.st_ino)
-                (void)unlink(s->path);
+        own_socket_free(s->file);
+        s->file = NULL;
         http_server_free(s->server);
         s->server = NULL;
 }
@@ -59,7 +56,7 @@ static void start_listening(void *self)
                          s->path, strerror(-err));
                 return;
         }
-        (void)lstat(s->path, &s->bound);
+        s->file = own_socket_new(s->path);
         s->server = socket_serve_operators(s->output, fd);
         log_info("the operators' socket is %s", s->path);
 }
