@@ -10,6 +10,8 @@
 
 #define AGENT_SETTLE_USEC (2 * USEC_PER_SEC) /* after a start or a reload all is there: memory is given back before the first connection */
 
+struct health;
+
 struct agent_reload { /* agent_reload.c */
         char *way_at_start, *listeners_at_start; /* of the configuration; to change them takes a restart */
         char *pid_file_at_start;
@@ -18,8 +20,9 @@ struct agent_reload { /* agent_reload.c */
 };
 
 struct agent_saving { /* agent_save.c */
-        struct file_watch *watch; /* of the state's lock file */
-        struct loop_timer *timer, *check_timer;
+        struct file_watch *watch;         /* Watches the lock file. It is NULL while the parent of state_dir is missing. */
+        struct loop_timer *timer;         /* Runs agent_save(). */
+        struct loop_timer *restore_timer; /* Delays the restoration of a deleted state. */
         int error;    /* -errno while something is only in memory */
         bool is_lost; /* the directory is new, and everything is to be saved again */
 };
@@ -86,6 +89,9 @@ struct revoke_socket *agent_revoke_listen(struct agent *a); /* new; NULL if ther
 void agent_revoke_close(struct revoke_socket *s);           /* reports the outcome to a waiting command; takes NULL */
 
 /* --- agent_save.c --- */
+void agent_saving_begin(struct agent *a); /* Call this once a->state is open. */
+void agent_saving_done(struct agent *a);
+void agent_saving_troubles(struct agent *a, struct health *h);
 void agent_on_unsaved(int trouble, void *agent); /* as state_fn */
 void agent_save(void *agent);                    /* writes what the state directory lacks, if it can */
 

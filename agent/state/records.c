@@ -20,7 +20,8 @@ struct records {
         char *path;        /* NULL: nothing is saved */
         json_t *unclaimed; /* key -> line */
         size_t current, obsolete;
-        char *marker; /* An empty file, which needs no space. It exists while the journal is incomplete. */
+        char *marker;       /* An empty file, which needs no space. It exists while the journal is incomplete. */
+        bool was_in_memory; /* The journal began on a tmpfs, so it is never continued on a disk. */
         enum records_trust trust;
         int error; /* the first failure since records_retry() */
 };
@@ -113,6 +114,11 @@ int records_put(struct records *r, const char *key, json_t *record, uint64_t *di
 
         if (!line || next == *digest)
                 return 0;
+        err = r->was_in_memory ? fs_require_memory(r->path) : 0;
+        if (err < 0) {
+                r->error = err;
+                return err;
+        }
         err = fs_append(r->path, line, strlen(line));
         if (err < 0 && !record)
                 err = erase(r, line);
@@ -203,6 +209,7 @@ struct records *records_open(const char *dir)
                 return r;
         r->path = mem_printf("%s/outputs.jsonl", dir);
         r->marker = mem_printf("%s/outputs.incomplete", dir);
+        r->was_in_memory = fs_require_memory(dir) == 0;
         r->unclaimed = read_lines(r->path, &is_damaged);
         r->trust = unlink(r->marker) == 0 ? RECORDS_INCOMPLETE : RECORDS_WHOLE;
         if (is_damaged)
