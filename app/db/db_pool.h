@@ -27,6 +27,7 @@ struct db_pool_status { /* borrowed while the callback runs */
         const char *error;  /* for people, no secret: why the newest is not in use; "" where it is */
         const char *username; /* of the generation in use, for the page; "" */
         bool working;         /* the last dial with the generation in use was good; false without one */
+        bool lacks_table;     /* That dial failed because the table, a column or the database is missing or unusable. */
         const char *write_error; /* the same: why notes cannot be written, though they may be read; "" as far as is known */
 };
 

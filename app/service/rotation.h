@@ -29,6 +29,7 @@ struct rotation_status { /* borrowed until the next turn of the loop */
         size_t secrets_len;
         const char *username;      /* of the database, in use; "" */
         bool has_db;               /* a pair of login and place is in use */
+        bool lacks_table;          /* The database responds, but its table is missing or unusable. */
         const char *write_problem; /* for people: why the database takes no notes, though it may give them; "" */
         bool usable;               /* all that is needed is there: the pair, and where https is served a living certificate,
                                     * and where clients need one, their CA */
