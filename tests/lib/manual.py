@@ -19,6 +19,7 @@ def shell_steps(text):
 def tutorial_steps(text):
     """Like shell_steps(), but each script repeats the exports of earlier ones, because a reader stays in one shell."""
     exports = ""
+    text = re.sub(r"^## A first try without root\n.*?(?=^## )", "", text, flags=re.M | re.S)  # It stands alone, and has its own test.
     for script, expected in shell_steps(text):
         yield exports + script, expected
         exports += "".join(re.findall(r"^export .*\n", script, re.M))

@@ -14,7 +14,7 @@ import pytest
 from daemons import base_env
 from lease_support import CALM, Made, accessor, block, relaunch, reload, status_of, token_lives, unix_time, user_of
 from manual import code_of, replace_all
-from operating import add_blocks, background, code, output_of, restart, run
+from operating import add_blocks, answers, background, code, output_of, restart, run
 from servers import TOP, free_port, wait_until
 
 pytestmark = pytest.mark.vault
@@ -23,6 +23,13 @@ ODD_VALUES = {
     "single": "it's '' '", "double": 'say "hi"', "lines": "one\n\ntwo\n", "command": "$(echo run) `echo run`",
     "variable": "$HOME ${HOME} $0", "backslashes": "\\n \\\\ \\$ \\\" \\\n\\", "unicode": "pä€😀\u2028", "empty": "",
     "spaces": " \t* ; & # ! <a> ", "number": 5432, "odd-key; $(x)": "a"}
+
+
+@pytest.mark.quick
+def test_no_answer_exceeds_150_words():
+    """Commands count, but the heading and the code fences do not."""
+    lengths = {heading: len(re.sub(r"```\w*", "", text).split()) for heading, text in answers().items()}
+    assert lengths and not {heading: words for heading, words in lengths.items() if words > 150}
 
 
 @pytest.mark.root

@@ -1,0 +1,157 @@
+"""The trial of Getting started, and the manual's commands for jobs, workers and a password file, on real servers."""
+
+import os
+import pathlib
+import shlex
+import signal
+import subprocess
+import urllib.request
+
+import pytest
+
+from daemons import base_env, bin_dir
+from lease_support import CALM, user_of
+from manual import code_of, replace_all
+from operating import background, code, output_of, run
+from recipes import section
+from servers import free_port, wait_until
+
+pytestmark = pytest.mark.vault
+
+SCHEDULED = {"default_ttl": "40s", "max_ttl": "40s", "quota": False}
+ROTATIONS = ["requested", pytest.param("scheduled", marks=[pytest.mark.slow, pytest.mark.real_time("the old user expires")])]
+# It reads its credentials once, and logs in for each request.
+SERVER = """#!/usr/bin/python3
+import sys, wsgiref.simple_server, pymysql
+login = dict(line.rstrip().split("=", 1) for line in open("db.conf"))
+def application(environ, start_response):
+    with pymysql.connect(unix_socket={socket!r}, database={database!r}, **login) as db:
+        db.cursor().execute("SELECT 1 FROM notes")
+    start_response("200 OK", [])
+    return [login["user"].encode()]
+wsgiref.simple_server.make_server("127.0.0.1", int(sys.argv[2]), application).serve_forever()
+"""
+# It stores one note when the test lets it finish, even after SIGTERM.
+JOB = """#!/usr/bin/python3
+import os, signal, time, pymysql
+user = os.environ["DB_USER"]
+signal.signal(signal.SIGTERM, lambda *_: os.write(1, b"draining " + user.encode()))
+os.write(1, b"started " + user.encode())
+while not os.path.exists(user) and not os.path.exists("test-ended"):
+    time.sleep(0.05)
+with pymysql.connect(unix_socket={socket!r}, database={database!r}, user=user, password=os.environ["DB_PASSWORD"]) as db:
+    db.cursor().execute("INSERT INTO notes (text) VALUES (%s)", [user])
+    db.commit()
+"""
+
+
+@pytest.fixture
+def home(stand):
+    path = pathlib.Path(stand.scratch.folder(f"{stand.tag}-home", stand.ids.app, 0o755))
+    yield path
+    (path / "test-ended").touch()
+
+
+def install(path, text):
+    path.write_text(text)
+    path.chmod(0o755)
+
+
+def as_application(home, command):
+    return f"cd {home}; PATH={home}:$PATH; exec runuser -u myapp -- {command}"
+
+
+def rotate(stand):
+    """Rotate the database user as soon as the agent allows it, and return the new one."""
+    old = user_of(stand)
+    run(stand, "leasekeeper rotate -no-wait db")
+    wait_until("a new user", lambda: user_of(stand) != old)
+    return user_of(stand)
+
+
+def outlast_the_grace_period(stand):
+    """Wait until a user that is newer than the current one has been dropped."""
+    later = rotate(stand)
+    rotate(stand)
+    wait_until("a later user to be dropped", lambda: later not in stand.users())
+
+
+def test_trial_needs_no_root_and_leaves_only_the_login(stand, home):
+    ids, mount = stand.ids, stand.provision(**CALM).names.kv2_mount
+    stand.vault.write(f"{mount}/data/app", {"data": {"api_key": "first"}})
+    token = stand.vault.write("auth/token/create", {"ttl": "1h"})["auth"]["client_token"]
+    programs = [stand.scratch.program(os.path.join(bin_dir(), name), ids.app) for name in ("leasekeeper", "leasekeeperd")]
+    (home / "ca.pem").write_text(pathlib.Path(stand.bao.ca_file).read_text())
+    env = {**base_env(), "PATH": ":".join([*map(os.path.dirname, programs), "/usr/bin", "/bin"]), "HOME": home,
+           "VAULT_ADDR": stand.bao.address, "VAULT_CACERT": home / "ca.pem"}
+    trial = code_of("docs/GETTING-STARTED.md", "PATH=").replace("secret/app", f"{mount}/app")
+    done = subprocess.run([*ids.prefix(ids.app), "sh", "-uc", f'(umask 077; cat >.vault-token)\n{trial}test ! -e "$dir"'],
+                          input=token, cwd=home, env=env, capture_output=True, text=True, check=False, timeout=120)
+    assert (done.returncode, done.stdout) == (0, "first\n"), done.stderr
+    assert sorted(os.listdir(home)) == [".vault-token", "ca.pem"]
+    assert stand.vault.with_token(token).raw("GET", "auth/token/lookup-self")[0] == 200
+
+
+@pytest.mark.parametrize("rotation", ROTATIONS)
+def test_password_file_follows_a_rotation(stand, home, rotation):
+    stand.provision(**(SCHEDULED if rotation == "scheduled" else CALM)).start_agent(grace="1s")
+    port, (old,) = free_port(), stand.users()
+    install(home / "server", SERVER.format(**stand.dbinfo()))
+    install(home / "start", section("A password in a configuration file")[0].replace("/run/myapp", str(home)))
+    command = section("A unit for a server")[0].partition("ExecStart=")[2].partition(" -- ")[0].replace(":8000", f":{port}")
+
+    def serving_user():
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{port}/", timeout=60) as response:
+            return response.read().decode()
+
+    with background(stand, "server", as_application(home, f"{command} -- start")) as server:
+        server.wait_for("the file", (home / "db.conf").exists)
+        assert serving_user() == old
+        if rotation == "requested":
+            output_of(stand, "leasekeeper rotate db")
+        wait_until("the old user to be dropped", lambda: serving_user() != old and old not in stand.users(), 120, 0.2)
+        assert serving_user() == user_of(stand)
+
+
+@pytest.mark.parametrize("rotation", ROTATIONS)
+def test_worker_with_keep_is_restarted_and_finishes_its_last_job(stand, home, rotation):
+    stand.provision(**(SCHEDULED if rotation == "scheduled" else CALM), dbinfo={"host": "127.0.0.1", "port": stand.mariadb.port})
+    stand.start_agent(grace="1s", mint_burst=10)
+    (first,) = stand.users()
+    install(home / "celery", JOB.format(**stand.dbinfo()))
+    install(home / "check-db", replace_all(section("Checking the database user")[1], {
+        " mysql ": f" {shlex.quote(stand.mariadb.client_program)} ", "' notes": f"' {stand.names.database}"}))
+    command = section("A queue worker")[0].replace("exec", "exec " + code_of("docs/RECIPES.md", "-keep -on-change"), 1)
+
+    with background(stand, "worker", as_application(home, command)) as worker:
+        def wait_for(text):
+            worker.wait_for(text, lambda: text in worker.log_text())
+
+        wait_for(f"started {first}")
+        if rotation == "requested":
+            rotate(stand)
+        wait_for(f"draining {first}")
+        (home / first).touch()
+        second = user_of(stand)
+        wait_for(f"started {second}")
+        wait_until("the first user to be dropped", lambda: first not in stand.users())
+        worker.send(signal.SIGTERM)
+        wait_for(f"draining {second}")
+        outlast_the_grace_period(stand)
+        (home / second).touch()
+        assert worker.popen.wait(60) == 0 and sorted(stand.table()) == sorted([first, second])
+
+
+def test_cron_job_runs_once_and_does_not_wait_forever(stand, home):
+    """tests/deploy gives the same line to cron."""
+    agent = stand.provision(**CALM).start_agent(grace="1s", mint_burst=10)
+    user = user_of(stand)
+    install(home / "report", JOB.format(**stand.dbinfo()))
+    script = as_application(home, code("cron job", "PATH=").partition(" myapp ")[2].replace("/opt/", ""))
+    with background(stand, "job", script) as job:
+        job.wait_for("the job", lambda: "started" in job.log_text())
+        outlast_the_grace_period(stand)
+        (home / user).touch()
+        assert job.popen.wait(60) == 0 and stand.table() == [user] and "draining" not in job.log_text()
+    assert agent.stop() == 0
+    assert run(stand, script.replace("timeout 1h", "timeout 1")).returncode == 124
