@@ -29,7 +29,7 @@ int certificate_check(const char *pem, const struct secret *key_pem, const json_
 char *certificate_lacks(const char *pem, const struct spec_certificate *asked);
 
 bool certificate_is_root(const char *pem); /* is it signed with its own key? */
-bool certificate_is_signed_by(const char *pem, const json_t *issuers); /* by one of that list of PEM texts */
+bool certificate_is_signed_by(const char *pem, const json_t *issuers); /* Did any CA in that array of PEM strings sign it? */
 bool certificate_is_same(const char *pem, const char *other_pem);
 
 enum certificate_copy {

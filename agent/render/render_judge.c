@@ -10,7 +10,7 @@
 #define JUDGE_USEC     USEC_PER_SEC
 #define TRIES_USEC     (300 * USEC_PER_SEC) /* so long as Vault Agent takes for twelve */
 #define LAST_WAIT_USEC (15 * USEC_PER_SEC)  /* for the others, once one has failed for good */
-#define PAUSE_USEC     (USEC_PER_SEC / 4)   /* Vault Agent's first pause, which doubles up to a minute */
+#define PAUSE_USEC     (USEC_PER_SEC / 4)   /* Vault Agent's first pause, which doubles up to a minute. */
 
 bool render_may_give_up(const struct renders *all)
 {

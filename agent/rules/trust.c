@@ -1,10 +1,9 @@
 /* agent/rules/trust.c: decides how a version is checked, and who may use it until then (LEASES.md, rule 10). */
 #include "agent/rules/trust.h"
 
-#include "agent/rules/instant.h"
-
 #define DELAY_USEC         (2 * USEC_PER_SEC) /* so that a revoked certificate does not return to its file */
 #define FETCH_WAIT_USEC    (5 * USEC_PER_SEC)
+#define SPREAD_MAX_USEC    (86400 * USEC_PER_SEC)
 #define TRIES_MAX          12
 #define WITHHELD_TRIES_MAX 3
 
@@ -199,7 +198,9 @@ void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *r
                 stop(t, TRUST_BROKEN, reason);
         } else if (t->state != TRUST_PENDING) {
                 return;
-        } else if (t->is_repeat) { /* The next repetition is the retry. */
+        } else if (t->is_repeat && retry_usec > 0) {
+                t->due_usec = retry_usec;
+        } else if (t->is_repeat) {
                 plan(t, BY_NOTHING);
         } else if (verdict == VERDICT_GOOD && t->check == BY_CHAIN) {
                 t->is_withheld = t->is_from_file = false;
@@ -220,21 +221,27 @@ static void check_again(struct trust *t)
         plan(t, t->first_check);
 }
 
-/* Only the serial number is looked up. A lost CA is left alone, because the peers may trust no other. */
-void trust_repeat(struct trust *t, uint64_t now_usec, uint64_t every_usec)
+bool trust_has_serial(const struct trust *t)
 {
-        bool is_idle = !t->is_withheld && (t->state == TRUST_GOOD || (t->state == TRUST_UNCHECKABLE && t->has_gap));
-        bool has_serial = t->first_check == BY_SERIAL || t->first_check == BY_ISSUERS;
+        return t->first_check == BY_SERIAL || t->first_check == BY_ISSUERS;
+}
 
-        if (!is_idle || !has_serial || every_usec == 0 || every_usec == USEC_NEVER) {
+/* Only the serial number is looked up. A lost CA is left alone, because the peers may trust no other. */
+void trust_repeat(struct trust *t, struct instant now, uint64_t every_usec)
+{
+        uint64_t next_usec = usec_add(now.boot_usec, every_usec);
+
+        if (every_usec == 0 || every_usec == USEC_NEVER || t->is_withheld || t->state == TRUST_BROKEN) {
                 t->repeat_usec = 0;
-        } else if (t->repeat_usec == 0 || t->repeat_usec > usec_add(now_usec, every_usec)) {
-                t->repeat_usec = usec_add(now_usec, every_usec);
-        } else if (t->repeat_usec <= now_usec) {
+        } else if (t->repeat_usec == 0 || t->repeat_usec > next_usec) {
+                t->repeat_usec =
+                        usec_sub(next_usec, (uint64_t)((double)usec_min(every_usec, SPREAD_MAX_USEC) * now.random));
+        } else if (t->repeat_usec <= now.boot_usec) {
+                t->repeat_usec = next_usec;
+                if (t->state == TRUST_PENDING)
+                        return;
                 plan(t, BY_SERIAL);
                 t->is_repeat = true;
-                t->due_usec = now_usec; /* After an outage, an overdue check waits for its turn. */
-                t->repeat_usec = 0;
         }
 }
 

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "agent/rules/instant.h"
 #include "agent/rules/kind.h"
 
 enum trust_state {
@@ -75,7 +76,7 @@ struct trust {
         bool is_awaited : 1;  /* A template waits for the next fetch, and must be notified when that wait ends. */
         bool has_failed : 1;  /* That fetch has failed. */
         bool is_unmatched : 1; /* It is a chain that lacks the issuer of a newer certificate, so it may be out of date. */
-        bool is_repeat : 1;    /* `verify` has begun the pending check. */
+        bool is_repeat : 1;    /* `verify` began the check that is pending, or that found the version broken. */
 };
 
 void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_usec);
@@ -96,7 +97,9 @@ void trust_on_fetch_failed(struct trust *t);
 
 /* BAD needs a reason, and may come in any state. LATER needs retry_usec, and counts as DENIED if it comes too often. */
 void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *reason, uint64_t retry_usec);
-void trust_repeat(struct trust *t, uint64_t now_usec, uint64_t every_usec); /* Before each step. 0 and USEC_NEVER: never. */
+bool trust_has_serial(const struct trust *t); /* Is it a certificate that Vault can look up? */
+/* Plans and begins the regular lookups of such a certificate. Call it before each step. An interval of 0 or USEC_NEVER ends them. */
+void trust_repeat(struct trust *t, struct instant now, uint64_t every_usec);
 void trust_on_login(struct trust *t);
 void trust_on_vault_back(struct trust *t, uint64_t now_usec, uint64_t resume_usec); /* An overdue check waits until resume_usec. */
 void trust_on_new_ssh_ca(struct trust *t);

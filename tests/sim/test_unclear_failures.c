@@ -78,6 +78,60 @@ static void reload_shortens_the_wait(void **state)
         (void)state;
 }
 
+static unsigned attempts_in(double seconds)
+{
+        unsigned before = world_asked(DB);
+
+        world_run_for(seconds);
+        return world_asked(DB) - before;
+}
+
+static void start_with_400(const char *engine)
+{
+        world.database_type = engine;
+        world_at(DB)->status = 400;
+        configure(SECRET(FILE_BLOCK("out")));
+}
+
+static void backend_outage_is_not_a_refusal(void **state)
+{
+        start_with_400("gcp");
+        for (int i = 0; i < 6; i++)
+                assert_true(attempts_in(16) > 0);
+        expect_repair_within(16);
+        (void)state;
+}
+
+static void other_engines_400_is_a_refusal(void **state)
+{
+        start_with_400("database");
+        assert_in_range(attempts_in(3600), 12, 60);
+        (void)state;
+}
+
+/* A restore of the database cures this error while applications wait. */
+static void missing_table_keeps_the_short_wait(void **state)
+{
+        start_with("Error 1146 (42S02): Table 'notes.notes' doesn't exist");
+        world_run_for(7200);
+        assert_true(attempts_in(600) >= 40);
+        (void)state;
+}
+
+static void wait_shrinks_as_the_current_version_nears_its_expiry(void **state)
+{
+        world.token_s = world.token_max_s = 1e8;
+        world.lease_s = world.max_s = 86400;
+        configure(SECRET(FILE_BLOCK("out")));
+        world_at(DB)->status = 500;
+        world_at(DB)->error = REFUSED;
+        assert_int_equal(world_rotate("db"), 202);
+        world_run_to(world.lease[0].end_s - 20);
+        expect_repair_within(19);
+        assert_int_equal(world.leases, 2);
+        (void)state;
+}
+
 #define world_test(f) cmocka_unit_test_setup_teardown(f, world_setup, world_teardown)
 
 int main(void)
@@ -88,6 +142,10 @@ int main(void)
                 world_test(earlier_outage_does_not_lengthen_the_wait),
                 world_test(rotation_shortens_the_wait_but_makes_no_attempt),
                 world_test(reload_shortens_the_wait),
+                world_test(backend_outage_is_not_a_refusal),
+                world_test(other_engines_400_is_a_refusal),
+                world_test(missing_table_keeps_the_short_wait),
+                world_test(wait_shrinks_as_the_current_version_nears_its_expiry),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -85,6 +85,7 @@ struct world {
         unsigned refused_headers;   /* Requests that were refused because of X-Vault-Inconsistent. */
         const char *other_role_id;  /* A second role that accepts the same secret-id; may be NULL. */
         bool has_cache;             /* See world_use_cache(). */
+        const char *database_type;  /* The engine that is reported for database/; NULL: "database". */
         bool leases_not_renewable;
         bool token_batch; /* logins give batch tokens */
         bool token_file; /* method "token_file", of a file "token"; else approle */

@@ -227,7 +227,7 @@ static json_t *read_path(const char *path)
 
         if (strcmp(path, SSH_CA) == 0)
                 return json_pack("{s:o}", "public_key", ssh_line("ssh-ed25519", &ca));
-        if (strcmp(path, PKI_LIST) == 0)
+        if (strcmp(path, PKI_LIST) == 0 || strcmp(path, "pki/issuers?list=true") == 0)
                 return list_issuers();
         if (strcmp(path, PKI_CHAIN) == 0)
                 return json_pack("{s:s, s:s, s:i}", "ca_chain", chain, "certificate", chain, "revocation_time", 0);

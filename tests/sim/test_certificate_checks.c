@@ -1,0 +1,236 @@
+/* tests/sim/test_certificate_checks.c: a running agent notices a revoked certificate, and a trust bundle that drops a CA. */
+#include "tests/sim/world.h"
+#include "tests/sim/world_outputs.h"
+#include "tests/sim/world_pki.h"
+
+#define LEAF_OF(role, keys)                                                                                            \
+        "secret \"s\" {\n path = \"" PKI_ISSUE role "\"\n parameters { common_name = \"a.test\" }\n"                   \
+        "mint_burst = 20\n file \"@/out\" { format = \"raw\"  field = \"serial_number\" }\n" keys "}\n"
+#define LEAF             LEAF_OF("", "")
+#define VERIFY(interval) "verify = \"" interval "\"\n"
+#define VERIFIED_LEAF    LEAF_OF("", VERIFY("10s"))
+#define BUNDLE_OF(name, refresh)                                                                                       \
+        "secret \"" name "\" {\n path = \"pki/issuers\"\n format = \"ca-bundle\"\n refresh = \"" refresh "\"\n"        \
+        "file \"@/" name "\" {}\n}\n"
+#define BUNDLE BUNDLE_OF("trust", "10s")
+#define RECORD "pki/cert/01"
+
+static int setup(void **state)
+{
+        int r = world_setup(state);
+
+        world_pki_mount();
+        world.token_s = world.token_max_s = 1e8;
+        return r;
+}
+
+static unsigned lookups_in(double seconds)
+{
+        unsigned before = world_asked(RECORD);
+
+        world_run_for(seconds);
+        return world_asked(RECORD) - before;
+}
+
+static void assert_revocation_is_noticed_within(double seconds)
+{
+        assert_file("out", "01");
+        pki.leaf[1].is_revoked = true;
+        world_run_for(seconds);
+        assert_file("out", "02");
+        assert_string_equal(health(), "ok");
+}
+
+static void assert_health_becomes(const char *expected)
+{
+        world_run_for(15);
+        assert_string_equal(health(), expected);
+}
+
+static void drop_first_issuer(void)
+{
+        pki.default_issuer = world_pki_add_root();
+        assert_health_becomes("ok");
+        pki.issuer[1].is_deleted = true;
+        assert_health_becomes("degraded");
+}
+
+static void certificate_causes_no_request_by_default(void **state)
+{
+        unsigned before;
+
+        configure(LEAF);
+        before = world_all_requests();
+        world_run_for(15 * 86400);
+        assert_int_equal(world_all_requests(), before);
+        (void)state;
+}
+
+static void verify_costs_one_request_in_each_interval(void **state)
+{
+        unsigned before;
+
+        configure(VERIFIED_LEAF);
+        before = world_all_requests();
+        world_run_for(1000);
+        assert_in_range(world_all_requests() - before, 99, 101);
+        assert_revocation_is_noticed_within(11);
+        pki.leaf[2].is_revoked = true;
+        world_run_for(11);
+        assert_file("out", "03");
+        (void)state;
+}
+
+static void reload_applies_verify_and_never_postpones_it(void **state)
+{
+        configure(LEAF_OF("", VERIFY("24h")));
+        for (int i = 0; i < 31; i++)
+                configure(VERIFIED_LEAF);
+        assert_in_range(world_asked(RECORD), 3, 4);
+        configure(LEAF_OF("", VERIFY("0")));
+        assert_int_equal(lookups_in(3600), 0);
+        (void)state;
+}
+
+static void verify_continues_after_a_restart(void **state)
+{
+        configure(VERIFIED_LEAF);
+        restart();
+        assert_revocation_is_noticed_within(11);
+        (void)state;
+}
+
+static void verify_continues_after_a_failed_change_is_undone(void **state)
+{
+        configure(VERIFIED_LEAF);
+        world_at(PKI_ISSUE "2")->status = 400;
+        configure(LEAF_OF("2", VERIFY("10s")));
+        assert_int_equal(lookups_in(60), 0);
+        configure(VERIFIED_LEAF);
+        assert_revocation_is_noticed_within(11);
+        (void)state;
+}
+
+static void verify_resumes_within_its_interval_after_an_outage(void **state)
+{
+        configure(VERIFIED_LEAF);
+        world.away = true;
+        world_run_for(7200);
+        world.away = false;
+        assert_revocation_is_noticed_within(30 + 11); /* The health probes are 30 s apart. */
+        (void)state;
+}
+
+static void failed_lookups_keep_the_certificate_and_the_interval(void **state)
+{
+        static const int statuses[] = {403, 404, 500};
+
+        configure(VERIFIED_LEAF);
+        for (size_t i = 0; i < array_len(statuses); i++) {
+                world_at(RECORD)->status = statuses[i];
+                assert_in_range(lookups_in(300), 29, 31);
+                assert_string_equal(health(), "ok");
+        }
+        assert_int_equal(world.logins, 1);
+        world_at(RECORD)->status = 0;
+        assert_revocation_is_noticed_within(11);
+        (void)state;
+}
+
+static void verify_honours_retry_after(void **state)
+{
+        configure(VERIFIED_LEAF);
+        world_at(RECORD)->status = 429;
+        world_at(RECORD)->error = "rate limit quota exceeded";
+        world_at(RECORD)->retry_after_s = 100;
+        assert_in_range(lookups_in(1000), 9, 11);
+        world_at(RECORD)->status = 0;
+        assert_revocation_is_noticed_within(101);
+        (void)state;
+}
+
+static void revoked_certificate_is_served_until_it_is_replaced(void **state)
+{
+        configure(VERIFIED_LEAF);
+        world_at(PKI_ISSUE)->status = 500;
+        pki.leaf[1].is_revoked = true;
+        assert_health_becomes("degraded");
+        assert_int_equal(lookups_in(600), 0);
+        assert_non_null(world_served("s"));
+        world_at(PKI_ISSUE)->status = 0;
+        assert_revocation_is_noticed_within(16);
+        (void)state;
+}
+
+static void dropped_ca_is_reported_until_it_returns(void **state)
+{
+        configure(BUNDLE VERIFIED_LEAF);
+        drop_first_issuer();
+        configure(BUNDLE VERIFIED_LEAF);
+        world_pki_add_root();
+        assert_health_becomes("degraded");
+        pki.issuer[1].is_deleted = false;
+        assert_health_becomes("ok");
+        assert_int_equal(pki.leaves, 1);
+        (void)state;
+}
+
+static void new_parameters_under_the_dropped_ca_do_not_end_the_report(void **state)
+{
+        pki.role_issuer = 1;
+        configure(BUNDLE LEAF);
+        drop_first_issuer();
+        configure(BUNDLE LEAF_OF("2", ""));
+        assert_health_becomes("degraded");
+        assert_int_equal(pki.leaves, 2);
+        pki.role_issuer = world_pki_add_root();
+        pki.issuer[pki.role_issuer].is_deleted = true; /* It stands for a CA of another mount. */
+        configure(BUNDLE LEAF_OF("3", ""));
+        assert_health_becomes("ok");
+        (void)state;
+}
+
+static void report_ends_with_the_bundle_that_caused_it(void **state)
+{
+        configure(BUNDLE LEAF);
+        drop_first_issuer();
+        configure(BUNDLE BUNDLE_OF("other", "10s") LEAF);
+        assert_health_becomes("degraded");
+        configure(BUNDLE_OF("other", "10s") LEAF);
+        assert_health_becomes("ok");
+        (void)state;
+}
+
+static void ca_is_not_reported_while_another_bundle_has_it(void **state)
+{
+        configure(BUNDLE BUNDLE_OF("other", "1h") LEAF);
+        world_pki_add_root();
+        pki.issuer[1].is_deleted = true;
+        assert_health_becomes("ok");
+        world_run_for(4000);
+        assert_string_equal(health(), "degraded");
+        (void)state;
+}
+
+#define world_test(f) cmocka_unit_test_setup_teardown(f, setup, world_teardown)
+
+int main(void)
+{
+        const struct CMUnitTest tests[] = {
+                world_test(certificate_causes_no_request_by_default),
+                world_test(verify_costs_one_request_in_each_interval),
+                world_test(reload_applies_verify_and_never_postpones_it),
+                world_test(verify_continues_after_a_restart),
+                world_test(verify_continues_after_a_failed_change_is_undone),
+                world_test(verify_resumes_within_its_interval_after_an_outage),
+                world_test(failed_lookups_keep_the_certificate_and_the_interval),
+                world_test(verify_honours_retry_after),
+                world_test(revoked_certificate_is_served_until_it_is_replaced),
+                world_test(dropped_ca_is_reported_until_it_returns),
+                world_test(new_parameters_under_the_dropped_ca_do_not_end_the_report),
+                world_test(report_ends_with_the_bundle_that_caused_it),
+                world_test(ca_is_not_reported_while_another_bundle_has_it),
+        };
+
+        return cmocka_run_group_tests(tests, NULL, NULL);
+}
