@@ -50,13 +50,17 @@ def application_may(reader, sql):
     return done.returncode == 0
 
 
-@pytest.mark.usefixtures("user")
-def test_grant_applies_after_the_rotation(reader):
+def test_grant_needs_vaults_privilege_and_a_rotation(reader, pair, user):
     def other_settings():
         return paste(reader, "vault read -format=json database/roles/notes | jq '.data | del(.creation_statements)'")
 
     before, update = other_settings(), "UPDATE notes SET text = 1"
     *change, rotate = code("another grant", "mysql").splitlines(keepends=True)
+    paste(reader, "".join(change[1:]))
+    assert "1142" in reader.run("vault read database/creds/notes").stderr
+    (left_behind,) = pair.mariadb.users("notes") - {user}
+    pair.mariadb.sql(f"DROP USER '{left_behind}'")
+
     paste(reader, "".join(change))
     assert not application_may(reader, update)
     paste(reader, rotate)
@@ -77,6 +81,7 @@ def test_only_migrations_may_create_tables(reader, pair, user):
         assert not application_may(reader, "CREATE TABLE other (id INT)")
     finally:
         paste(reader, "vault lease revoke -sync -prefix database/creds/migrate")
+        pair.mariadb.sql("REVOKE ALL ON notes.* FROM vault")
 
 
 def test_restore_leaves_only_a_new_user(reader, pair, user):
@@ -116,3 +121,11 @@ def test_leaked_key_is_replaced_and_its_certificate_revoked(reader):
     paste(reader, "vault read -field=certificate pki_int/cert/crl >crl.pem")
     assert "certificate revoked" in reader.run(f"{verify} -crl_check -CRLfile crl.pem leaked.pem").stderr
     paste(reader, f"{verify} -crl_check -CRLfile crl.pem {current}; {verify} leaked.pem")
+
+
+def test_unstored_certificate_is_revoked_by_its_content(reader):
+    paste(reader, "vault write pki_int/roles/unstored no_store=true key_type=ec max_ttl=1h")
+    issued = json.loads(paste(reader, "vault write -format=json pki_int/issue/unstored common_name=localhost"))["data"]
+    (reader.home / "old.pem").write_text(issued["certificate"])
+    assert "not found" in reader.run(f"vault write pki_int/revoke serial_number={issued['serial_number']}").stderr
+    assert "revoked" in paste(reader, "vault write pki_int/revoke " + code("private key has leaked", "certificate="))
