@@ -3,10 +3,12 @@
 import pathlib
 import re
 import subprocess
+import sys
 
 import pytest
 
 from manual import check_step, code_of, tutorial_steps
+from servers import Process, free_port
 from stand import TOP
 from tutorial_reader import install_into, new_reader
 
@@ -41,6 +43,50 @@ def test_tutorial_leads_to_a_running_agent_and_program(reader, name):
         reader.follow([(f'sed "s,https://vault.example.org:8200,$VAULT_ADDR," {example} >/etc/leasekeeper/agent.hcl\n'
                         "rm -r /run/leasekeeper/state*\nsystemctl start leasekeeperd", None),
                        ("leasekeeper get tls certificate", "-----BEGIN CERTIFICATE-----...")])
+
+
+README_SERVER = """
+import http.server, os, pymysql
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        with pymysql.connect(host=os.environ["DB_HOST"], port=int(os.environ["DB_PORT"]),
+                             user=os.environ["DB_USER"], password=os.environ["DB_PASSWORD"]) as db:
+            db.cursor().execute("SELECT 1 FROM notes.notes")
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(os.environ["DB_USER"].encode())
+
+http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
+"""
+
+
+@pytest.mark.vault
+def test_readme_server_runs_after_getting_started_and_follows_a_rotation(reader):
+    (reader.home / ".vault-token").write_text(reader.env.pop("VAULT_TOKEN"))
+    page = pathlib.Path(TOP, "docs/GETTING-STARTED.md").read_text()
+    reader.follow(tutorial_steps(page[page.index("\n## 1. "):page.index("\n## 5. ")]))
+    assert reader.localize(code_of("README.md", 'secret "db"')) in (reader.home / "etc/agent.hcl").read_text()
+    (reader.home / "server").write_text(f"#!{sys.executable}{README_SERVER}")
+    (reader.home / "server").chmod(0o755)
+    port = free_port()
+    command = code_of("README.md", "leasekeeper exec").replace(":8000", f":{port}")
+
+    def output_of(script):
+        done = reader.run(script)
+        check_step(script, None, done)
+        return done.stdout
+
+    request = f"curl -sSf http://127.0.0.1:{port}/"
+    server = Process("server", ["sh", "-c", f"cd && exec {command}"], reader.home / "server.log", reader.env)
+    try:
+        server.wait_for("the first response", lambda: reader.run(request).returncode == 0, 60)
+        old_user = output_of(request)
+        output_of("leasekeeper rotate db")
+        server.wait_for("a new database user", lambda: output_of(request) != old_user, 60)
+        assert output_of(request) == output_of("leasekeeper get db username")
+    finally:
+        server.stop()
 
 
 @pytest.mark.vault
