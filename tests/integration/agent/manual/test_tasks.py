@@ -11,7 +11,7 @@ from operating import code
 from servers import TOP, wait_until
 from tutorial_reader import install_into, new_reader
 
-pytestmark = [pytest.mark.vault, pytest.mark.mysql]
+pytestmark = pytest.mark.vault
 
 MYSQL = 'MYSQL_PWD=$DB_PASSWORD mysql --no-defaults -h "$DB_HOST" -P "$DB_PORT" -u "$DB_USER" notes'
 
@@ -50,7 +50,8 @@ def application_may(reader, sql):
     return done.returncode == 0
 
 
-def test_grant_needs_vaults_privilege_and_a_rotation(reader, pair, user):
+@pytest.mark.usefixtures("user")
+def test_grant_needs_vaults_privilege_and_a_rotation(reader, pair):
     def other_settings():
         return paste(reader, "vault read -format=json database/roles/notes | jq '.data | del(.creation_statements)'")
 
@@ -58,7 +59,7 @@ def test_grant_needs_vaults_privilege_and_a_rotation(reader, pair, user):
     *change, rotate = code("another grant", "mysql").splitlines(keepends=True)
     paste(reader, "".join(change[1:]))
     assert "1142" in reader.run("vault read database/creds/notes").stderr
-    (left_behind,) = pair.mariadb.users("notes") - {user}
+    ((left_behind,),) = pair.mariadb.sql("SELECT User FROM mysql.user WHERE User LIKE 'v-root-notes-%'")
     pair.mariadb.sql(f"DROP USER '{left_behind}'")
 
     paste(reader, "".join(change))
