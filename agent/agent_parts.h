@@ -92,6 +92,7 @@ void agent_revoke_close(struct revoke_socket *s);           /* reports the outco
 void agent_saving_begin(struct agent *a); /* Call this once a->state is open. */
 void agent_saving_done(struct agent *a);
 void agent_saving_troubles(struct agent *a, struct health *h);
+int agent_check_state_dir(void *agent); /* Return: -errno if it is on a disk, or another agent is known to have locked it. */
 void agent_on_unsaved(int trouble, void *agent); /* as state_fn */
 void agent_save(void *agent);                    /* writes what the state directory lacks, if it can */
 

@@ -42,6 +42,15 @@ static void watch_lock(struct agent *a)
                 a->saving.watch = file_watch_new(a->loop, (const char *const[]){lock, NULL}, on_lock_change, a);
 }
 
+static const char *cause_of(int error)
+{
+        switch (-error) {
+        case EMEDIUMTYPE: return NOT_IN_MEMORY;
+        case EWOULDBLOCK: return "another agent is using it; give each agent its own state_dir";
+        default: return strerror(-error);
+        }
+}
+
 void agent_on_unsaved(int trouble, void *agent)
 {
         struct agent *a = agent;
@@ -55,7 +64,7 @@ void agent_on_unsaved(int trouble, void *agent)
         if (!a->saving.error)
                 log_error("the state cannot be written to %s: %s; the agent continues from memory, but a restart may "
                           "need a new login and new leases",
-                          a->config->state_dir, trouble == -EMEDIUMTYPE ? NOT_IN_MEMORY : strerror(-trouble));
+                          a->config->state_dir, cause_of(trouble));
         a->saving.error = trouble;
         if (loop_timer_due(a->saving.timer) == USEC_NEVER)
                 loop_timer_in(a->saving.timer, RETRY_USEC);
@@ -119,6 +128,16 @@ void agent_saving_troubles(struct agent *a, struct health *h)
                 health_of_agent(h, "state", "cannot be written",
                                 a->saving.error == -EMEDIUMTYPE ? "cannot be written; " NOT_IN_MEMORY
                                                                 : "cannot be written; the agent continues from memory");
+}
+
+int agent_check_state_dir(void *agent)
+{
+        const struct agent *a = agent;
+        int r = state_check(a->state);
+
+        if (r == STATE_LOST)
+                return a->saving.error == -EWOULDBLOCK ? -EWOULDBLOCK : 0;
+        return r;
 }
 
 void agent_saving_begin(struct agent *a)

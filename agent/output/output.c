@@ -5,6 +5,7 @@
 
 #include "agent/config/config_part.h"
 #include "agent/output/target.h"
+#include "agent/state/records.h"
 #include "common/mem.h"
 
 /* They start in this order. The targets hear of a new version first, so files are written before the socket announces it. */
@@ -39,6 +40,7 @@ int outputs_start(const struct output_context *ctx, struct outputs **ret_outputs
         struct output_context own = *ctx;
 
         own.targets = o->targets = targets_new(ctx);
+        records_set_guard(o->targets->records, ctx->check_state_dir, ctx->agent);
         for (size_t i = 0; i < array_len(kinds); i++) {
                 int err = kinds[i]->start(&own, &o->selves[i]);
 

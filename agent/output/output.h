@@ -27,6 +27,7 @@ struct output_context { /* borrowed for the output's life */
         bool ends_once_current; /* -exit-after-auth */
         struct targets *targets; /* set by outputs_start() */
         void (*on_program_end)(int code, void *agent); /* the program of exec has ended: the agent is to end with that code */
+        int (*check_state_dir)(void *agent); /* Returns -errno if no record may be written there. It may be NULL. */
         void *agent;
 };
 

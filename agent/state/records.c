@@ -20,8 +20,9 @@ struct records {
         char *path;        /* NULL: nothing is saved */
         json_t *unclaimed; /* key -> line */
         size_t current, obsolete;
-        char *marker;       /* An empty file, which needs no space. It exists while the journal is incomplete. */
-        bool was_in_memory; /* The journal began on a tmpfs, so it is never continued on a disk. */
+        char *marker; /* An empty file, which needs no space. It exists while the journal is incomplete. */
+        int (*guard)(void *arg);
+        void *arg;
         enum records_trust trust;
         int error; /* the first failure since records_retry() */
 };
@@ -114,7 +115,7 @@ int records_put(struct records *r, const char *key, json_t *record, uint64_t *di
 
         if (!line || next == *digest)
                 return 0;
-        err = r->was_in_memory ? fs_require_memory(r->path) : 0;
+        err = r->guard ? r->guard(r->arg) : 0;
         if (err < 0) {
                 r->error = err;
                 return err;
@@ -139,6 +140,12 @@ int records_put(struct records *r, const char *key, json_t *record, uint64_t *di
                 r->obsolete = 0;
         }
         return 0;
+}
+
+void records_set_guard(struct records *r, int (*guard)(void *arg), void *arg)
+{
+        r->guard = guard;
+        r->arg = arg;
 }
 
 bool records_retry(struct records *r)
@@ -209,7 +216,6 @@ struct records *records_open(const char *dir)
                 return r;
         r->path = mem_printf("%s/outputs.jsonl", dir);
         r->marker = mem_printf("%s/outputs.incomplete", dir);
-        r->was_in_memory = fs_require_memory(dir) == 0;
         r->unclaimed = read_lines(r->path, &is_damaged);
         r->trust = unlink(r->marker) == 0 ? RECORDS_INCOMPLETE : RECORDS_WHOLE;
         if (is_damaged)

@@ -12,6 +12,8 @@ struct records;
 
 struct records *records_open(const char *dir); /* new; with dir NULL nothing is saved. Damage is logged and skipped */
 struct records *records_free(struct records *r);
+/* While guard returns -errno, records_put() fails with that error and leaves the directory alone. guard may be NULL. */
+void records_set_guard(struct records *r, int (*guard)(void *arg), void *arg);
 
 enum records_trust {
         RECORDS_WHOLE,

@@ -79,14 +79,6 @@ int fs_is_memory(const char *path, bool *ret_memory)
         return 0;
 }
 
-int fs_require_memory(const char *path)
-{
-        bool in_memory = false;
-        int r = fs_is_memory(path, &in_memory);
-
-        return r == 0 && !in_memory ? -EMEDIUMTYPE : r;
-}
-
 bool fs_is_device(const char *path)
 {
         static const char descriptors[] = "/proc/self/fd/";
