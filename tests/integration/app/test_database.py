@@ -6,6 +6,7 @@ import socket
 import time
 
 import pytest
+from servers import wait_until
 
 CALM = {"default_ttl": "1h", "max_ttl": "24h"}
 CROWD = 2048
@@ -71,3 +72,18 @@ def test_the_end_waits_ten_seconds_for_a_request_and_no_longer(stand):
     assert time.monotonic() - began >= 10
     assert "connections still open after 10 s" in process.log_text()
     connection.close()
+
+
+def test_readyz_names_a_missing_table(stand):
+    def names_the_table():
+        response = stand.app.ask("GET", "/readyz")
+        assert response.status == 503 and response.json()["database"] == "unavailable"
+        return "database: the notes table is missing or unusable; restore it, or apply schema.sql" in response.json()["reasons"]
+
+    stand.start({"default_ttl": "1h", "max_ttl": "24h"})
+    table = f"`{stand.names.database}`.notes"
+    stand.mariadb.sql(f"RENAME TABLE {table} TO {table}_old")
+    wait_until("/readyz to name the cause", names_the_table)
+    assert "1146:" not in stand.app.ask("GET", "/readyz").text
+    stand.mariadb.sql(f"RENAME TABLE {table}_old TO {table}")
+    wait_until("/readyz to recover", lambda: stand.app.ask("GET", "/readyz").json()["reasons"] == [])

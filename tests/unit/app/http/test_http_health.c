@@ -77,6 +77,18 @@ static void a_database_that_is_silent_is_not_waited_for(void **state)
         assert_true(clock_monotonic_usec() - begin_usec >= PROBE_USEC);
 }
 
+static void missing_table_is_named_only_if_the_probe_fails(void **state)
+{
+        (void)state;
+        stand.rotation.lacks_table = true;
+        assert_int_equal(ask("GET /readyz", "", NULL), 200);
+        assert_body_has("\"reasons\":[]");
+        stand.silent = true;
+        assert_int_equal(ask("GET /readyz", "", NULL), 503);
+        assert_body_has("database: the notes table is missing");
+        assert_int_equal(stand.cancelled, 1);
+}
+
 static void what_is_missing_is_named(void **state)
 {
         (void)state;
@@ -199,6 +211,7 @@ int main(void)
                 STAND_TEST(ready_asks_the_database),
                 STAND_TEST(a_database_that_can_only_be_read_is_named_and_we_are_in_use),
                 STAND_TEST(a_database_that_is_silent_is_not_waited_for),
+                STAND_TEST(missing_table_is_named_only_if_the_probe_fails),
                 STAND_TEST(what_is_missing_is_named),
                 STAND_TEST(a_refused_newer_version_is_named_but_what_works_is_ready),
                 STAND_TEST(without_a_certificate_where_one_is_served_it_is_not_ready),
