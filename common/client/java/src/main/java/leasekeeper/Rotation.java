@@ -67,6 +67,7 @@ final class Rotation {
     private final List<Session> sessions = new ArrayList<>();
     /** When to ask again for each replaced version that is still needed. */
     private final Map<Version, Long> nextKeep = new HashMap<>();
+    private final Set<String> loggedErrors = new HashSet<>(); // Since the stream was last open.
     private boolean agentCanKeep = true;
     private IOException agentError;
     /** Whether the reporting thread has something new to look at. */
@@ -269,13 +270,15 @@ final class Rotation {
     /** The agent may have restarted, which ends its holds, and may be another release. */
     private synchronized void streamOpened() {
         agentError = null;
+        loggedErrors.clear();
         agentCanKeep = true;
         nextKeep.values().removeIf(time -> time != Long.MAX_VALUE);
         signal();
     }
 
+    /** The first error is usually just the end of the stream. A later one tells why it cannot be opened again. */
     private synchronized void streamFailed(IOException error) {
-        if (agentError == null && !pool.isClosed()) {
+        if (loggedErrors.add(error.toString()) && !pool.isClosed()) {
             LOG.warn("{}: cannot watch {}, retrying: {}", agent.secret(), agent.socket(), error.getMessage());
         }
         agentError = error;
