@@ -202,6 +202,30 @@ def test_ssl_context_serves_the_newest_certificate_from_memory(pool, client, bac
     assert files == {"/memfd:leasekeeper-tls (deleted)"}
 
 
+def test_ssl_context_logs_a_changed_key_type(pool, client, caplog):
+    def is_served(context):
+        return handshake(context, ca)[0] == int(client.get("tls").data["serial_number"].replace(":", ""), 16)
+
+    def change_key(key_type):
+        version = client.get("tls").version
+        pool.agent.write_config()
+        assert pool.agent.edit("common_name", f'key_type = "{key_type}"  common_name').ask("POST", "reload").status == 200
+        wait_until("a new certificate", lambda: client.get("tls").version != version)
+
+    block, ca = certificate_block(pool)
+    pool.vault.write(f"{pool.mount}-pki/roles/app", {"allow_localhost": True, "key_type": "any"})
+    pool.start_agent(more=block)
+    context = client.server_ssl_context("tls")
+    change_key("ec-p384")
+    wait_until("the key on another curve to be served", lambda: is_served(context))
+    assert "key type" not in caplog.text
+    change_key("rsa-2048")
+    wait_until("the error", lambda: handshake(context, ca) and "key type of secret tls has changed" in caplog.text)
+    assert not is_served(context)
+    assert is_served(client.server_ssl_context("tls"))
+    assert caplog.text.count("key type") == 1
+
+
 def test_ssl_context_follows_the_certificate_in_a_forked_child(pool, client):
     block, ca = certificate_block(pool)
     pool.start_agent(more=block)

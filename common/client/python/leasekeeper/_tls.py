@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import ctypes
 import logging
 import os
@@ -16,6 +17,18 @@ if TYPE_CHECKING:
     from ._client import Subscription
 
 log = logging.getLogger("leasekeeper")
+
+# The object identifiers rsaEncryption and id-ecPublicKey, in DER. Signature algorithms have other identifiers.
+_KEY_TYPES = (bytes.fromhex("06092a864886f70d010101"), bytes.fromhex("06072a8648ce3d0201"))
+
+
+def _key_type(pem: str) -> bytes | None:
+    """Return the identifier of the first certificate's key type, or None for any other type, such as Ed25519."""
+    try:
+        der = base64.b64decode(pem.partition("CERTIFICATE-----")[2].partition("-")[0])
+    except ValueError:
+        return None
+    return next((oid for oid in _KEY_TYPES if oid in der), None)
 
 
 def _memfd_create(name: str) -> int:
@@ -33,6 +46,7 @@ class ServerContext(ssl.SSLContext):
     def follow(self, subscription: Subscription, secret: Secret) -> ServerContext:
         self.minimum_version = ssl.TLSVersion.TLSv1_2
         self._subscription = subscription
+        self._key_types: set[bytes | None] = set()
         self._load(secret)
         weakref.finalize(self, subscription.close).atexit = False
         self._check_hooks()
@@ -64,6 +78,11 @@ class ServerContext(ssl.SSLContext):
                     context.load_cert_chain(path, password="")
             except (ssl.SSLError, TypeError) as error:
                 raise Error(f"secret {secret.name} has an unusable certificate or key: {error}") from None
+        # OpenSSL keeps one certificate for each key type, and the ssl module cannot remove one.
+        self._key_types.add(_key_type(data["certificate"]))
+        if len(self._key_types) > 1:
+            log.error("the key type of secret %s has changed, so clients may still get the old certificate, even after it expires; "
+                      "restart the program", secret.name)
 
     def _wrap(self, wrap: Any, *args: Any, **kwargs: Any) -> Any:
         stream = self._subscription.stream()
