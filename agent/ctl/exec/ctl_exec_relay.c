@@ -1,4 +1,8 @@
-/* agent/ctl/exec/ctl_exec_relay.c: -relay: copies bytes between the public ports and the loopback ports of one process. */
+/*
+ * agent/ctl/exec/ctl_exec_relay.c: -relay: copies bytes between the public ports and the loopback ports of one process.
+ *
+ * A shared listening socket would need no relay, but it cannot keep clients away from a new process that does not work.
+ */
 #include "agent/ctl/exec/ctl_exec_relay.h"
 
 #include <errno.h>

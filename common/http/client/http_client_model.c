@@ -408,6 +408,7 @@ static CURLcode set_model(struct http_client_model *m, const struct http_client_
                 {CURLOPT_PATH_AS_IS, 1},
                 {CURLOPT_BUFFERSIZE, READ_BUFFER},
                 {CURLOPT_UPLOAD_BUFFERSIZE, WRITE_BUFFER},
+                /* HTTP/2 would avoid starved connections, but it leaves plaintext in memory. */
                 {CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1},
                 {CURLOPT_SUPPRESS_CONNECT_HEADERS, 1},
                 {CURLOPT_CONNECTTIMEOUT_MS, HTTP_CONNECT_TIMEOUT_MSEC},
