@@ -103,7 +103,7 @@ def test_max_body_bytes_applies_only_to_the_proxy(scene):
     for path, length in (("/v1/kv/w", (1 << 20) + 1), ("/agent/v1/reload", 8193)):
         with send_raw(scene, f"POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n") as connection:
             response = connection.makefile().read()
-        assert response.startswith("HTTP/1.1 413") and "max_body_bytes" in response
+        assert response.startswith("HTTP/1.1 413") and ("max_body_bytes" in response) == (path == "/v1/kv/w")
 
 
 def test_hanging_proxy_delays_no_request_of_a_keeper(scene):

@@ -281,6 +281,29 @@ def test_inherited_token_and_replaced_variable_are_noted_only_on_a_terminal(shel
     assert (job.popen.wait(60), job.log_text()) == (0, "started\n")
 
 
+@pytest.mark.parametrize(("before", "script"), [
+    pytest.param("sh -c", "exec {}", id="session-leader"),
+    pytest.param("sh -mc", "stty tostop; {} >/dev/null & wait $! && echo started", id="background"),
+    pytest.param("sh -mc", "{} 2>&1 | cat", id="pipe"),
+])
+def test_note_neither_enters_captured_output_nor_suspends_a_job(shell, before, script):
+    terminal = Terminal(shell, *before.split(), script.format("env VAULT_TOKEN=hvs.one leasekeeper exec -env-all db -- echo started"))
+    terminal.read_until(b"started")
+    assert terminal.end() == 0 and b"inherits" not in terminal.said
+
+
+@pytest.mark.root
+def test_wrapper_below_a_containers_init_gets_no_note(shell):
+    """As docker run --init -t does, process 1 leads the session, and gives its child the foreground."""
+    ids = shell.stand.ids
+    wrapper = "sh -c 'VAULT_TOKEN=hvs.one leasekeeper exec -env-all db -- echo started; exit'; exit"
+    master, slave = pty.openpty()
+    with open(master, "rb", 0) as screen, open(slave, "rb", 0) as terminal:
+        subprocess.run(["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "setsid", "--ctty", *ids.prefix(ids.app),
+                        "sh", "-mc", wrapper], stdin=terminal, stdout=terminal, stderr=terminal, env=shell.env, check=True, timeout=60)
+        assert screen.readline() == b"started\r\n"
+
+
 def test_a_shell_stops_and_continues_both(shell):
     script = f"set -m; leasekeeper exec -env-all db -- sh -c '{SERVICE.replace(chr(39), chr(34))}'; echo code $?; fg; echo code $?"
     terminal = Terminal(shell, "bash", "-c", script)

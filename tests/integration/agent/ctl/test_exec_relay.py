@@ -225,6 +225,8 @@ def test_failing_starts_degrade_health_and_issue_no_user(service):
         (service.dir / "crash").touch()
         service.rotate()
         service.wait_for_note("exited with status 3; the old one keeps serving", 3)  # That takes longer than the grace period.
+        assert "keeps serving, and the next attempt starts in 1 s\n" in service.process.log_text()
+        assert service.process.log_text().count("cannot run at once, remove -overlap") == 1
         service.wait_for_state("degraded")
         assert "does not become ready" in service.stand.agent.ask("GET", "health").text
         assert (service.get(), service.stand.mints(), len(service.stand.users())) == (old, 2, 2)

@@ -182,6 +182,23 @@ static void set_status(struct world *w, const char *kind, int version, int refre
         assert_non_null(w->status);
 }
 
+static void status_explains_drop(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+        json_t *db;
+
+        world_add(w, "db", "database/creds/notes", getuid());
+        set_status(w, "dynamic", 7, 1);
+        db = json_array_get(json_object_get(w->status, "secrets"), 0);
+        json_object_set_new(db, "next_action", json_string("drop"));
+        json_object_set_new(db, "why", json_string(""));
+        begin(w, &r, status_table, NULL);
+        finish(w, &r);
+        assert_non_null(strstr(buf_text(&r.text[0]), "drop (forget a replaced lease)"));
+        run_done(&r);
+}
+
 static void begin_rotate(struct world *w, struct run *r)
 {
         uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
@@ -434,6 +451,7 @@ int main(void)
                 T(a_secret_that_cannot_be_written_is_a_failure),
                 T(refusals_are_said_in_one_line),
                 T(watch_prints_a_line_an_event),
+                T(status_explains_drop),
                 T(rotate_returns_with_the_new_version),
                 T(rotate_returns_when_a_static_one_was_read_again),
                 T(rotate_names_what_has_to_wait),
