@@ -93,7 +93,8 @@ def test_413_names_max_body_bytes_only_where_it_applies(scene, is_user):
             assert response.startswith("HTTP/1.1 413") and f'["the request\'s body is too large{end}"]' in response
 
 
-@pytest.mark.parametrize(("option", "advice"), [("-socket", "put -socket PATH before exec"), ("--socket=a", "put -socket PATH before exec"),
+@pytest.mark.parametrize(("option", "advice"), [("-socket", "put -socket PATH before exec"),
+                                                ("--socket=a", "put -socket PATH before exec"),
                                                 ("-sockets", "exec has no option -sockets")])
 def test_socket_option_after_exec(tmp_path, option, advice):
     result = run(CLIENT, "-socket", tmp_path / "s", "exec", option, "--", "true")
@@ -101,7 +102,8 @@ def test_socket_option_after_exec(tmp_path, option, advice):
 
 
 @pytest.mark.root
-@pytest.mark.parametrize(("mode", "options", "has_hint"), [("755", [], True), ("700", [], False), ("755", ["-socket", "/run/s"], False)])
+@pytest.mark.parametrize(("mode", "options", "has_hint"),
+                         [("755", [], True), ("700", [], False), ("755", ["-socket", "/run/s"], False)])
 def test_exec_suggests_another_socket_only_if_the_default_is_missing(scratch, tmp_path, mode, options, has_hint):
     if run("unshare", "--mount", "true").returncode != 0:
         pytest.skip("needs a mount namespace")
@@ -123,7 +125,8 @@ def test_operator_is_sent_to_a_listener_that_gives_no_secret(scene):
     ids, group, agent = scene.scratch.ids, 64020, scene.agent
     client, own_socket = scene.scratch.program(CLIENT, ids.stranger), f"{agent.out}/ops.sock"
     agent.prefix = ids.prefix(ids.agent, [ids.app_group, group])
-    scene.start(secret("db", None, f'file "{agent.out}/db.json" {{ group = "{ids.app_group}" }}'), f'operators {{ group = "{group}" }}\n',
+    scene.start(secret("db", None, f'file "{agent.out}/db.json" {{ group = "{ids.app_group}" }}'),
+                f'operators {{ group = "{group}" }}\n',
                 f'listener "unix" {{ address = "{own_socket}"  socket_group = "{group}" }}\n')
     refused = as_operator(client, "-socket", agent.socket, "status")
     assert refused.returncode == 1 and "needs sudo, or -socket with a listener for the operators group" in refused.stderr

@@ -25,7 +25,7 @@ class Site:
         self.stand, self.programs = stand.provision(), []
         policy = f"{stand.tag}-reports"
         stand.vault.write(f"sys/policies/acl/{policy}", {"policy": f'path "{stand.tag}-*" {{ capabilities = ["read", "update"] }}'})
-        token = stand.vault.write("auth/token/create", {"policies": [policy, stand.names.policy], "ttl": "24h"})["auth"]["client_token"]
+        token = stand.vault.write("auth/token/create", {"policies": [policy, stand.names.policy]})["auth"]["client_token"]
         self.agent = Agent(stand.scratch, stand.bao.address, stand.bao.ca_file, login=token_file(token))
         self.client = [os.path.abspath(f"{bin_dir()}/leasekeeper"), "-socket", self.agent.socket]
 
@@ -117,9 +117,9 @@ def test_kv_version_is_reported_without_any_value(site):
     kv1 = site.stand.names.kv1_mount
     site.stand.vault.write(f"{kv1}/one", DECOYS)
     metadata = {"version": NUMBER, "created_time": "2020-01-01T00:00:00Z", "deletion_time": "", "destroyed": False}
-    site.stand.vault.write(f"{kv1}/nested", {"data": DECOYS, "metadata": metadata})  # It has the shape of KV version 2.
+    site.stand.vault.write(f"{kv1}/data/nested", {"data": DECOYS, "metadata": metadata})  # It has the shape of KV version 2.
     site.put("two", p="VALUE1")
-    site.start(secret("one", f"{kv1}/one"), secret("nested", f"{kv1}/nested"),
+    site.start(secret("one", f"{kv1}/one"), secret("nested", f"{kv1}/data/nested"),
                secret("two", site.put("two", p="VALUE2", **DECOYS), 'refresh = "1s"'))
     site.agent.wait_log("; kv_secret_version 2\n")
     check(2)
