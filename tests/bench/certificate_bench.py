@@ -1,5 +1,9 @@
-"""The start of 130 templates that each get a certificate from the same PKI role, beside `bao agent` or `vault agent`."""
+"""The start of 130 templates that each get a certificate from the same PKI role, beside `bao agent` or `vault agent`.
 
+It also measures what a change of a trust bundle costs an agent with 3,000 certificates.
+"""
+
+import os
 from pathlib import Path
 from typing import Any
 
@@ -8,10 +12,11 @@ import measure
 import report
 import template_bench
 from agent_bench import OURS, THEIRS, Job, say
-from servers import Failed
+from servers import Failed, wait_until
 
 JOB = Job("130 templates that share one PKI role", 130, 0)
 ISSUE_PATH = "pki/issue/web"
+INTERMEDIATES = ("east", "west")
 
 
 class Certificates(template_bench.Candidate):
@@ -43,6 +48,52 @@ class Theirs(Certificates, template_bench.Theirs):
     pass
 
 
+class BundleChange(agent_bench.OursOnSocket):
+    """The certificates come from two intermediate CAs in turn, and a bundle of eight roots, theirs among them, gains another."""
+
+    def head(self) -> str:
+        keys = f'path = "roots/issuers"  format = "ca-bundle"  refresh = "24h"  file "{self.out}/trust" {{}}'
+        return f'{super().head()}secret "trust" {{ {keys} }}'
+
+    def block(self, name: str, _path: str) -> str:
+        path = f"{INTERMEDIATES[int(name[1:]) % 2]}/sign/web"
+        return f'certificate "{name}" {{ path = "{path}"  common_name = "{name}.example"  allow {{ user = "{os.geteuid()}" }} }}'
+
+    def add_root(self, name: str) -> None:
+        self.ground.bao.vault().write("roots/root/generate/internal", {"common_name": name, "key_type": "ec"})
+
+    def prepare(self) -> None:
+        vault = self.ground.bao.vault()
+        for mount in ("roots", *INTERMEDIATES):
+            vault.write(f"sys/mounts/{mount}", {"type": "pki"})
+        for number in range(8):
+            self.add_root(f"root-{number}")
+        for mount in INTERMEDIATES:
+            csr = vault.write(f"{mount}/intermediate/generate/internal", {"common_name": mount, "key_type": "ec"})["data"]["csr"]
+            signed = vault.write("roots/root/sign-intermediate", {"csr": csr, "ttl": "48h", "format": "pem_bundle"})["data"]
+            vault.write(f"{mount}/intermediate/set-signed", {"certificate": signed["certificate"]})
+            vault.write(f"{mount}/roles/web", {"allow_any_name": True, "key_type": "ec", "ttl": "24h", "no_store": True})
+        policy = 'path "+/sign/web" { capabilities = ["update"] } path "roots/*" { capabilities = ["read", "list"] }'
+        vault.write("sys/policies/acl/bench", {"policy": policy})
+        if not self.start()["start_s"]:
+            raise Failed(f"the agent did not get {self.job.count} certificates")
+        wait_until("the checks of the issuers", lambda: all(s["next_action"] != "look-up" for s in self.agent.status()["secrets"]),
+                   agent_bench.PATIENCE_SECONDS)
+
+    def change(self, number: int) -> float:
+        """Return the CPU time from the request until the agent is idle again."""
+        file, pids = Path(self.out, "trust"), [self.process.pid]
+        self.add_root(f"new-root-{number}")
+        measure.wait_until_idle(pids)
+        roots, before = file.read_text(), measure.cpu_seconds(pids)
+        response = self.agent.ask("POST", "rotate/trust")
+        if response.status != 202:
+            raise Failed(f"rotate: {response.status} {response.text}")
+        wait_until("the new bundle", lambda: file.read_text() != roots)
+        measure.wait_until_idle(pids)
+        return measure.cpu_seconds(pids) - before
+
+
 class Bench(agent_bench.Bench):
     kinds = ((OURS, Ours), (THEIRS, Theirs))
 
@@ -58,11 +109,25 @@ class Bench(agent_bench.Bench):
                 say(f"round {number + 1} ...")
                 for who, kind in self.kinds[::-1] if number % 2 else self.kinds:
                     self.one(JOB, who, kind)
+            self.change_bundle()
         finally:
             self.ground.stop()
 
+    def change_bundle(self) -> None:
+        count = 100 if self.plan.quick else 3000
+        self.bundle_job = job = Job(f"a change of a trust bundle with {count:,} certificates", count, 0)
+        say(f"{job.label} ...")
+        candidate = BundleChange(self.ground, job, self.number + 1)
+        try:
+            candidate.prepare()
+            for number in range(self.plan.rounds):
+                self.results.add(job.label, OURS, cpu_s=candidate.change(number))
+        finally:
+            candidate.stop()
+
     def targets(self) -> list[report.Goal]:
-        return [report.Goal(f"{JOB.label}: start, of {THEIRS}'s", "<= 0.5", self.results.ratio(JOB.label, OURS, THEIRS, "start_s"))]
+        return [report.Goal(f"{JOB.label}: start, of {THEIRS}'s", "<= 0.5", self.results.ratio(JOB.label, OURS, THEIRS, "start_s")),
+                report.Goal(f"{self.bundle_job.label}: CPU s", "<= 0.5", self.results.value(self.bundle_job.label, OURS, "cpu_s"))]
 
     def text(self) -> str:
         columns = (("start, s", "start_s", 2), ("its CPU, s", "start_cpu_s", 2))
