@@ -59,7 +59,7 @@ session)
         ;;
 trust)
         reach_all=agent/rules/trust.c
-        prove trust "agent/rules, trust" -main use_trust -cpp-extra-args=-DREPLACED=0 -eva-slevel 10 \
+        prove trust "agent/rules, trust" -main use_trust -cpp-extra-args=-DREPLACED=0 -eva-domains octagon -eva-slevel 10 \
                 tests/verify/proof/rules.c agent/rules/trust.c agent/rules/lease.c common/backoff.c
         ;;
 window)
