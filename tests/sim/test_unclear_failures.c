@@ -126,7 +126,8 @@ static void wait_shrinks_as_the_current_version_nears_its_expiry(void **state)
         world_at(DB)->status = 500;
         world_at(DB)->error = REFUSED;
         assert_int_equal(world_rotate("db"), 202);
-        world_run_to(world.lease[0].end_s - 20);
+        world_run_for(world.lease[0].end_s - world.now_s - 20);
+        assert_true(first_lease_lives());
         expect_repair_within(19);
         assert_int_equal(world.leases, 2);
         (void)state;
