@@ -68,12 +68,6 @@ void config_make_absolute(char **path)
         clean_path(whole);
 }
 
-/* A slash precedes the tilde once the path has been made absolute. */
-bool config_has_tilde(const char *text)
-{
-        return strncmp(text, "~/", 2) == 0 || strstr(text, " ~/") || strstr(text, "\"~/") || strstr(text, "/~/");
-}
-
 char *config_folder_of(const char *path)
 {
         const char *slash = strrchr(path, '/');
