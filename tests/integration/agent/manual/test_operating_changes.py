@@ -1,0 +1,390 @@
+"""The answers of docs/OPERATING.md about changes to the database, Vault, certificates and staff, as the application sees them."""
+
+import contextlib
+import json
+import pathlib
+import re
+import shlex
+import socket
+import ssl
+import time
+
+import pymysql
+import pytest
+
+from lease_support import CALM, accessor, set_role, status_of, token_lives, unix_time
+from manual import replace_all
+from operating import background, code, output_of
+from pool_fixture import PoolFixture
+from postgresql import PostgreSql
+from servers import free_port, new_database, wait_until
+import provision
+
+pytestmark = pytest.mark.vault
+
+HOUR = 3600
+
+
+class Site:
+    """A stand that resembles the result of GETTING-STARTED.md, with an administrator's shell."""
+
+    def __init__(self, stand, directory, **settings):
+        self.stand, self.directory, self.database, self.vault = stand, directory, stand.mariadb, stand.vault
+        names = self.names = stand.names
+        stand.provision(**{**CALM, **settings}, dbinfo={"host": "127.0.0.1", "port": self.database.port, "database": names.database})
+        set_role(stand, token_period="1h", token_max_ttl=0)
+        agent = self.agent = stand.make_agent(wrapped=False, grace="1s", mint_burst=10, dbinfo_path=f"{names.kv2_mount}/notes/dbinfo")
+        self.pem = pathlib.Path(agent.out, "tls.pem")
+        agent.config.tls_extra = f'mint_burst = 10\nfile "{self.pem}" {{ }}'
+        agent.write_config()
+        agent.write_credentials()
+        agent.edit('ttl = "24h"', "").launch().wait_ready()
+
+    def sh(self, script):
+        names, database = self.names, self.database
+        script = replace_all(script, {
+            "database/roles/notes": f"{names.database_mount}/roles/{names.database_role}",
+            " database/config": f" {names.database_mount}/config", " database/rotate": f" {names.database_mount}/rotate",
+            " pki_int/": f" {names.pki_mount}/", " kv/": f" {names.kv2_mount}/", "/run/leasekeeper/out": self.agent.out,
+            "policy write notes": f"policy write {names.policy}", "USER vault": f"USER '{names.database_user}'",
+            "approle-notes": f"approle-{names.database_role}", '" notes\n': f'" {names.database}\n',
+            "leasekeeperd ": f"{self.agent.program} ", "mysql --no-defaults": f"{database.client_program} --no-defaults"})
+        return output_of(self.stand, f"""cd {shlex.quote(str(self.directory))}; DB_HOST=127.0.0.1 DB_PORT={database.port}
+            mysql() {{ command {database.client_program} --defaults-file={database.client_config} "$@"; }}\n{script}""")
+
+    def follow(self, heading, beginning):
+        return self.sh(code(heading, beginning))
+
+    def get(self, name):
+        return self.stand.secret(name)["data"]
+
+    def secrets(self):
+        return {name: self.get(name) for name in ("db", "dbinfo", "tls")}
+
+    def health(self):
+        return self.sh("leasekeeper health").strip()
+
+    def can_query(self, credentials=None):
+        """Return whether the application can read its table, by default with its current credentials."""
+        user, info = credentials or self.get("db"), self.get("dbinfo")
+        try:
+            with pymysql.connect(host=info["host"], port=int(info["port"]), database=info["database"], user=user["username"],
+                                 password=user["password"]) as connection:
+                connection.query("SELECT COUNT(*) FROM notes")
+        except pymysql.OperationalError:
+            return False
+        return True
+
+    def wait_for_new(self, name, old):
+        wait_until(f"a new version of {name}", lambda: self.get(name) != old)
+
+    def certificate_hours(self):
+        return round((unix_time(self.stand.secret("tls")["expires_at"]) - time.time()) / HOUR)
+
+    def lease_hours(self, increment):
+        """Renew the only lease, and return the TTL that Vault grants."""
+        path = self.names.creds_path
+
+        def leases():
+            return self.vault.call("LIST", f"sys/leases/lookup/{path}")["data"]["keys"]
+        wait_until("the replaced lease to be revoked", lambda: len(leases()) == 1)
+        renewal = self.vault.write("sys/leases/renew", {"lease_id": f"{path}/{leases()[0]}", "increment": increment})
+        return round(renewal["lease_duration"] / HOUR)
+
+    @contextlib.contextmanager
+    def tls_server(self):
+        """Yield the port of a server that reads the certificate once, after the agent has written the current one."""
+        wait_until("the certificate's file", lambda: self.get("tls")["certificate"].strip() in self.pem.read_text())
+        port = free_port()
+        command = f"exec openssl s_server -www -accept 127.0.0.1:{port} -cert {self.pem} -cert_chain {self.pem}"
+        with background(self.stand, f"server{port}", command) as server:
+            server.wait_for("the server to listen", lambda: "ACCEPT" in server.log_text())
+            yield port
+
+    def is_trusted(self, name, ca):
+        with self.tls_server() as port, socket.create_connection(("127.0.0.1", port), 60) as connection:
+            try:
+                ssl.create_default_context(cadata=ca).wrap_socket(connection, server_hostname=name).close()
+            except ssl.SSLCertVerificationError:
+                return False
+        return True
+
+
+@pytest.fixture
+def site(stand, tmp_path):
+    return Site(stand, tmp_path)
+
+
+@contextlib.contextmanager
+def started(server):
+    try:
+        server.start()
+        yield server
+    finally:
+        server.stop()
+
+
+def test_program_follows_the_database_to_a_new_server(site, scratch):
+    old_server, old, names = site.database, site.get("db"), site.names
+    old_server.sql(f"ALTER USER '{names.database_user}' IDENTIFIED BY 'on-both-servers'")
+    site.vault.write(f"{names.database_mount}/config/notes", {"password": "on-both-servers"})
+    with started(new_database(scratch, f"{site.stand.tag}-moved")) as site.database:
+        site.database.sql(provision.database_sql(names, "on-both-servers", "CREATE TABLE notes (id INT);", old_server.kind))
+        site.follow("database moves", "vault write")
+        site.sh("leasekeeper rotate dbinfo")
+        assert not site.can_query() and site.health() == "ok"
+
+        site.follow("database moves", "leasekeeper rotate")
+        assert site.can_query() and site.database.users() == {site.get("db")["username"]}
+        site.agent.wait_log("is revoked")
+        assert old["username"] in old_server.users()
+
+
+@pytest.mark.slow
+@pytest.mark.mysql
+def test_user_is_renewed_while_mysql_is_down(own_stand, tmp_path):
+    site = Site(own_stand, tmp_path, default_ttl="20s")
+    site.follow("database downtime", "leasekeeper rotate")
+    site.agent.wait_log("is revoked")
+    before = site.secrets()
+    site.database.stop()
+    expiry = unix_time(own_stand.secret("db")["expires_at"])
+    wait_until("a renewal", lambda: unix_time(own_stand.secret("db")["expires_at"]) > expiry + 5)
+    assert site.health() == "ok" and site.secrets() == before
+
+    site.sh("leasekeeper rotate tls; leasekeeper rotate -no-wait db")
+    site.agent.wait_log("db: requesting a new version failed")
+    site.database.start()
+    site.wait_for_new("db", before["db"])
+    assert site.can_query()
+
+
+@pytest.mark.slow
+def test_user_that_expires_while_postgresql_is_down_is_replaced(scratch, pair):
+    with started(PostgreSql(scratch, "postgresql-downtime")) as server:
+        pool = PoolFixture(scratch, pair.bao, server)
+        pool.vault.write(f"{pool.mount}/roles/app", {"default_ttl": "16s"})
+        agent = pool.start_agent().agent
+        old = agent.ask("GET", "secrets/db").json()["data"]["username"]
+        server.stop()
+        wait_until("the lease to expire", lambda: agent.ask("GET", "secrets/db").status == 503)
+        server.start()
+        new = wait_until("a new user", lambda: agent.ask("GET", "secrets/db").json().get("data"))["username"]
+        assert new != old and server.sql(f"SELECT 1 FROM pg_roles WHERE rolname = '{new}'")
+
+
+@pytest.mark.mysql
+def test_vaults_database_password_is_changed_and_repaired(site):
+    names, old = site.names, site.get("db")
+    site.follow("Vault's database account", "vault write -f")
+    assert site.can_query(old)
+    site.sh("leasekeeper rotate db")
+    wait_until("the old user to be dropped", lambda: not site.can_query(old))
+
+    site.database.sql(f"ALTER USER '{names.database_user}' IDENTIFIED BY 'from-the-backup'")
+    site.database.kill_user(names.database_user)
+    assert "Access denied" in site.vault.raw("GET", names.creds_path)[1]
+    site.follow("Vault's database account", "password=")
+    site.sh("leasekeeper rotate db")
+    assert site.can_query()
+
+
+@pytest.mark.slow
+def test_scheduled_rotations_work_after_the_changes(site):
+    site.follow("Vault's database account", "vault write -f")
+    site.follow("database moves", "vault write")
+    site.follow("add a name", "vault patch")
+    site.agent.edit('alt_names = ["localhost"]', code("add a name", "alt_names"))
+    site.sh("leasekeeper reload")
+    site.agent.wait_log("(certificate, changed)")
+    site.sh(replace_all(code("how long credentials last", "vault write"), {"=2h": "=30s", "=72h": "=40s"}))
+    before = site.secrets()
+    for name in ("db", "tls"):
+        site.wait_for_new(name, before[name])
+    assert site.can_query() and site.is_trusted("www.example.org", site.stand.pair.root_ca)
+
+
+@pytest.mark.mysql
+def test_only_leftover_users_are_dropped(site):
+    prefix = f"v-approle-{site.names.database_role}"
+    for hours in (23, 25):
+        site.sh(f"""mysql -e "SET timestamp = {int(time.time()) - hours * HOUR}; CREATE USER '{prefix}-{hours}' IDENTIFIED BY 'x'" """)
+    script = code("leftover", "mysql -N")
+    if site.database.kind == "mysql":
+        script = re.sub("JSON_VALUE[^;]*", code("leftover", "password_last"), script)
+        script = script.replace("mysql.global_priv", code("leftover", "mysql.user"))
+    site.database.sql(site.sh(script))
+    assert site.stand.users() == {f"{prefix}-23", site.get("db")["username"]} and site.can_query()
+
+
+def test_new_lifetimes_apply_after_a_rotation(site):
+    site.follow("how long credentials last", "vault write")
+    assert site.can_query() and site.certificate_hours() == 72
+    assert (site.lease_hours(0), site.lease_hours("1000h")) == (2, 72)
+    assert unix_time(site.stand.secret("db")["expires_at"]) <= time.time() + HOUR, "the token expires first"
+
+    site.agent.edit("common_name", 'ttl = "5h"\ncommon_name')
+    site.sh("leasekeeper reload")
+    wait_until("the block's TTL", lambda: site.certificate_hours() == 5)
+    site.sh("vault write pki_int/roles/notes ttl=72h; leasekeeper rotate -no-wait tls")
+    site.agent.wait_log("tls: requesting a new version failed")
+
+
+def test_credentials_outlast_a_freeze(site):
+    info = site.get("dbinfo")
+    site.follow("change freeze", "vault write")
+    assert site.can_query() and site.lease_hours("1000h") == site.certificate_hours() == 720
+    assert int(re.search(r"next: mint in (\d+) d", site.sh("leasekeeper explain tls"))[1]) > 14
+
+    pinned = "notes/dbinfo" + code("change freeze", "?version").replace("7", "1")
+    site.agent.edit("notes/dbinfo", pinned)
+    site.sh("leasekeeper reload; vault kv patch kv/notes/dbinfo more=1; leasekeeper rotate dbinfo")
+    assert site.get("dbinfo") == info
+    site.agent.edit(pinned, "notes/dbinfo")
+    site.sh("leasekeeper reload")
+    site.wait_for_new("dbinfo", info)
+
+
+def test_certificate_gains_only_a_name_that_the_role_allows(site):
+    old, ca = site.get("tls"), site.stand.pair.root_ca
+    assert not site.is_trusted("www.example.org", ca)
+    site.follow("add a name", "vault patch")
+    site.agent.edit('alt_names = ["localhost"]', code("add a name", "alt_names"))
+    site.follow("add a name", "leasekeeper reload")
+    site.wait_for_new("tls", old)
+
+    site.agent.edit("www.example.org", "refused.example.org")
+    site.follow("add a name", "leasekeeper reload")
+    wait_until("the refusal", lambda: code("add a name", "not allowed") in site.health())
+    assert all(site.is_trusted(name, ca) for name in ("www.example.org", "notes.localhost", "localhost"))
+
+
+def test_serial_numbers_differ_until_the_server_reloads(site):
+    def serials_match(port):
+        in_file, presented = site.sh(code("server present", "openssl").replace("8443", str(port))).split()
+        return in_file == presented
+
+    with site.tls_server() as stale:
+        site.sh("leasekeeper rotate tls")
+        with site.tls_server() as reloaded:
+            assert serials_match(reloaded) and not serials_match(stale) and site.health() == "ok"
+
+
+def test_clients_trust_the_server_while_its_ca_is_replaced(site):
+    mount, bundle = site.names.pki_mount, site.directory / "notes-ca.pem"
+    site.sh("vault write -field=certificate pki_int/root/generate/internal issuer_name=old common_name=Old ttl=25h >notes-ca.pem")
+    site.vault.write(f"{mount}/config/issuers", {"default": "old"})
+    site.sh("leasekeeper rotate tls")
+    old_ca = bundle.read_text()
+    expiry = ssl.cert_time_to_seconds(site.follow("issuing CA", "vault read").strip().removeprefix("notAfter="))
+    assert round((expiry - time.time()) / HOUR) == 25 and site.health() == "ok"
+    site.vault.write(f"{mount}/roles/longer", {"ttl": "26h", "key_type": "ec"})
+    assert "beyond the expiration" in site.vault.raw("POST", f"{mount}/issue/longer", {"common_name": "localhost"})[1]
+
+    site.follow("issuing CA", "vault write -field")
+    site.sh("leasekeeper rotate tls")
+    both = old_ca + "\n" + (site.directory / "notes-ca-2.pem").read_text()
+    assert site.is_trusted("localhost", old_ca) and site.is_trusted("localhost", both)
+    site.follow("issuing CA", "vault write pki_int/config")
+    assert site.is_trusted("localhost", both) and not site.is_trusted("localhost", old_ca)
+
+
+def test_kv_secret_moves_to_another_path(site):
+    before = site.secrets()
+    site.follow("another path", "vault kv get")
+    site.agent.edit("notes/dbinfo", "shop/dbinfo")
+    site.follow("another path", "leasekeeperd policy")
+    site.sh("vault kv metadata delete kv/notes/dbinfo; leasekeeper rotate dbinfo")
+    assert site.secrets() == before and site.health() == "ok"
+
+
+@pytest.mark.slow
+def test_moving_mounts_interrupts_only_the_database_user(site):
+    before, names = site.secrets(), site.names
+    for mount in (names.database_mount, names.kv2_mount, names.pki_mount):
+        site.sh(code("another path", "vault secrets move").replace("database shop-db", f"{mount} {mount}-new"))
+        site.agent.edit(f'"{mount}/', f'"{mount}-new/')
+    assert site.secrets() == before and not site.can_query()
+    site.follow("another path", "leasekeeperd policy")
+    wait_until("a working user", site.can_query)
+    site.wait_for_new("tls", before["tls"])
+    assert site.is_trusted("localhost", site.stand.pair.root_ca)
+    wait_until("good health", lambda: site.health() == "ok")
+
+
+@pytest.mark.slow
+def test_restart_of_vault_changes_no_secret(own_stand, tmp_path):
+    site = Site(own_stand, tmp_path)
+    before, read = (accessor(own_stand), site.secrets()), status_of(site.agent, "dbinfo")["refreshed_usec"]
+    own_stand.bao.stop()
+    site.sh("leasekeeper rotate -no-wait dbinfo")
+    wait_until("the agent to notice", lambda: site.health() != "ok")
+    assert site.can_query()
+    own_stand.bao.start()
+    site.follow("Vault is restarted", "leasekeeper reload")
+    wait_until("a read from Vault", lambda: status_of(site.agent, "dbinfo")["refreshed_usec"] != read)
+    assert (accessor(own_stand), site.secrets()) == before and site.can_query()
+
+
+@pytest.mark.slow
+def test_agent_recovers_from_a_restored_snapshot(own_stand, tmp_path):
+    site = Site(own_stand, tmp_path)
+    saved = site.secrets()
+    site.sh("vault operator raft snapshot save snapshot; vault kv patch kv/notes/dbinfo more=1; leasekeeper rotate dbinfo")
+    site.follow("Vault's database account", "vault write -f")
+    site.agent.write_credentials()
+    site.sh("leasekeeper relogin")
+    site.agent.wait_log("has no lease left")
+    lost, setups = site.secrets(), own_stand.bao.process.log_text().count("post-unseal setup complete")
+    site.sh("vault operator raft snapshot restore snapshot")
+
+    def is_restored():
+        status, text = site.vault.raw("GET", site.names.kv2_path)
+        return status == 200 and json.loads(text)["data"]["data"] == saved["dbinfo"]
+    wait_until("the restore", lambda: own_stand.bao.process.log_text().count("post-unseal setup complete") > setups and is_restored())
+    assert site.health() == "ok" and not token_lives(own_stand, accessor(own_stand))
+    assert "Access denied" in site.vault.raw("GET", site.names.creds_path)[1]
+
+    site.agent.write_credentials()
+    site.follow("Vault's database account", "password=")
+    site.follow("from a snapshot", "leasekeeper relogin")
+    for name, value in lost.items():
+        site.wait_for_new(name, value)
+    wait_until("the rotations to finish", lambda: status_of(site.agent, "db")["state"] == "valid" and site.can_query())
+    assert site.get("dbinfo") == saved["dbinfo"] and site.health() == "ok"
+    site.vault.write(f"sys/leases/revoke-prefix/{site.names.creds_path}", {"sync": True})
+    assert site.can_query(lost["db"])
+
+
+def test_person_has_a_database_user_until_they_leave(site):
+    names, vault, method = site.names, site.vault, f"{site.stand.tag}-userpass"
+    policy = code("database session", "path ").replace("database/creds/notes", names.creds_path)
+    vault.write(f"sys/policies/acl/{method}", {"policy": f'{policy}\npath "{names.secret_id_path}" {{ capabilities = ["update"] }}'})
+    vault.write(f"sys/auth/{method}", {"type": "userpass"})
+    logins = {}
+    for person in ("alice", "alice2"):
+        vault.write(f"auth/{method}/users/{person}", {"password": "secret", "token_policies": method})
+        logins[person] = vault.write(f"auth/{method}/login/{person}", {"password": "secret"})["auth"]
+    token = logins["alice"]["client_token"]
+    (site.agent.dir / "alice-token").write_text(token)
+    user = site.sh(f"""VAULT_TOKEN=$(cat /etc/leasekeeper/alice-token)
+        echo 'SELECT COUNT(*), USER() FROM notes' | {{ {code("database session", "creds=")} }}""").split()[-1].partition("@")[0]
+    (site.agent.dir / "alice-token").unlink()
+
+    def user_exists():
+        return site.database.sql(f"SELECT 1 FROM mysql.user WHERE User = '{user}'")
+
+    (site.agent.dir / "secret-id").write_text(provision.secret_id(vault.with_token(token), names))
+    site.sh("leasekeeper relogin")
+    site.agent.wait_log("is revoked")
+    delete, revoke = code("colleague leaves", "vault delete").replace("userpass", method).splitlines()
+    site.sh(delete)
+    assert user_exists() and token_lives(site.stand, logins["alice"]["accessor"])
+    site.sh(revoke)
+    wait_until("the person's user to be dropped", lambda: not user_exists())
+    assert site.can_query() and token_lives(site.stand, logins["alice2"]["accessor"])
+
+    known = site.get("db")
+    site.follow("colleague leaves", "leasekeeper rotate")
+    wait_until("the known password to stop working", lambda: not site.can_query(known))
+    site.sh("leasekeeper relogin")
