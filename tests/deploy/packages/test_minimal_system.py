@@ -2,7 +2,8 @@
 
 import pytest
 
-from box import SUITE, make_image, wait_until
+import releases
+from box import SUITE, Unchanged, make_image, once, run, wait_until
 from instance import Instance
 from release import base_image
 
@@ -54,3 +55,42 @@ def test_each_unit_reloads_without_root(own_box, debs, extra, hardening):
         box.sh(f"! systemctl reload {unit}")
     box.sh("mkdir -m 1777 /run/trace")
     box.sh(f"systemctl reload {' '.join(pids)}")
+
+
+def upgrade(deployment, debs):
+    """Deploy 1.0.1, which does not recommend procps, and upgrade it. A question about an edited conffile would make dpkg fail."""
+    box = deployment.box
+    box.install(once("release-1.0.1", lambda: releases.debs("1.0.1")))
+    deployment.provision()
+    deployment.configure()
+    deployment.start()
+    with Unchanged(deployment):
+        assert "Configuration file" not in box.install(debs)
+        deployment.wait_ready()
+    assert deployment.status()["version"] != "1.0.1"
+    assert box.sh("cat /etc/leasekeeper/agent.hcl") == deployment.agent_config()
+
+
+def check_reloads(deployment):
+    before = deployment.versions()["db"]
+    deployment.box.sh("systemctl reload notesd leasekeeperd")
+    wait_until("notesd to reload", lambda: RELOADED in deployment.box.messages("-u notesd"))
+    wait_until("the agent to rotate", lambda: deployment.versions()["db"] > before)
+
+
+@pytest.mark.parametrize("extra", [[]], ids=["only a shell"])
+def test_dpkg_upgrades_a_host_without_procps(own_box, debs):
+    upgrade(own_box, debs)
+    own_box.box.sh("test ! -e /bin/kill")
+    check_reloads(own_box)
+
+
+@pytest.mark.parametrize("extra", [["procps"]], ids=["procps"])
+def test_autoremove_keeps_procps(own_box, debs):
+    box = own_box.box
+    box.sh("apt-mark auto procps")
+    assert "Remv procps" in box.sh("apt-get --simulate autoremove")
+    upgrade(own_box, debs)
+    box.sh("apt-get -y autoremove")
+    check_reloads(own_box)
+    assert all("procps" in run("dpkg-deb", "-f", deb, "Recommends") for deb in debs)
