@@ -385,7 +385,7 @@ class Agent:
             return 0
 
     def _awaits_outputs(self) -> bool:
-        """Health turns ok just before the files are written. A degraded agent may never write them, and a quiet log never says so."""
+        """Up to 1.0.1, health does not wait for files. A degraded agent may never write them, and a quiet log never says so."""
         log = self.log()
         if " starts\n" not in log or "ready: " in log:
             return False
