@@ -2,8 +2,8 @@
 
 from box import wait_until
 from manual import has_rotated, replace_all, tutorial_steps
+from reader_box import DOC, image, paste  # noqa: F401
 from servers import free_port
-from test_getting_started import DOC, image, paste  # noqa: F401
 
 
 def test_a_second_reload_rotates_at_once(own_box, debs, paste):  # noqa: F811

@@ -9,9 +9,9 @@ import pytest
 from box import wait_until
 from manual import shell_steps
 from operating import answers, code
+from reader_box import follow_getting_started, image, paste, reboot  # noqa: F401
 from recipes import section
 from servers import free_port
-from test_getting_started import follow_getting_started, image, paste, reboot  # noqa: F401
 
 RELEASE = """def application(environ, start_response):
     start_response("200 OK", [])

@@ -5,13 +5,10 @@ import dataclasses
 import datetime
 import ipaddress
 import os
-import select
-import socket
-import socketserver
 import ssl
-import threading
 
 import pytest
+from connect_proxy import connect_proxy
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -140,21 +137,6 @@ CASES = {
 }
 
 
-class Tunnel(socketserver.BaseRequestHandler):
-    """A proxy that connects to the port of a CONNECT request on loopback, whatever the host is."""
-
-    def handle(self):
-        tls = self.server.tls
-        with contextlib.suppress(OSError), tls.wrap_socket(self.request, server_side=True) if tls else self.request as client:
-            words = client.recv(65536).split()
-            if words[:1] != [b"CONNECT"]:
-                return
-            with socket.create_connection(("127.0.0.1", int(words[1].split(b":")[1]))) as server:
-                client.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
-                while data := (source := select.select([client, server], [], [])[0][0]).recv(65536):
-                    (server if source is client else client).sendall(data)
-
-
 class Site(contextlib.ExitStack):
     def __init__(self, scratch, directory):
         super().__init__()
@@ -176,11 +158,8 @@ class Site(contextlib.ExitStack):
         return vault
 
     def proxy(self, case):
-        server = self.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Tunnel))
-        server.tls = self.context(leaf(case.proxy_name, case.proxy_issuer)) if case.proxy == "https" else None
-        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-        self.callback(server.shutdown)
-        return f"{case.proxy}://127.0.0.1:{server.server_address[1]}"
+        tls = self.context(leaf(case.proxy_name, case.proxy_issuer)) if case.proxy == "https" else None
+        return self.enter_context(connect_proxy(tls)).url
 
     def replace_system_bundle(self, agent, content):
         """Only this agent sees the change. A libcurl from conda-forge has a bundle of its own, which LIBCURL_BUNDLE names."""
