@@ -1,12 +1,15 @@
-"""The answers of docs/OPERATING.md about accounts, reboots and new hosts, on machines that have followed GETTING-STARTED.md."""
+"""The answers of docs/OPERATING.md about accounts, maintenance and hosts, on machines that have followed GETTING-STARTED.md."""
 
+import json
+import re
 import shlex
 
 import pytest
 
 from box import Box, wait_until
+from connect_proxy import connect_proxy
 from operating import code
-from test_getting_started import follow_getting_started, image, paste, reboot  # noqa: F401
+from reader_box import DOC, follow_getting_started, image, paste, reboot  # noqa: F401
 
 # ruff: noqa: F811
 
@@ -88,3 +91,66 @@ def test_new_host_gets_its_own_credentials(own_box, debs, image, pair, paste, pr
         assert paste(program, USER) == old_user
     finally:
         new.remove()
+
+
+def test_stopped_service_stays_stopped_with_try_restart(own_box, paste, program):
+    box, task, output = own_box.box, "stopped during maintenance", "/run/leasekeeper/out/db.json"
+
+    def permit(verbs):
+        rules = box.sh(f"cat {DOC}/examples/leasekeeper-hooks.rules").replace("nginx.service", "myapp.service")
+        box.put("/etc/polkit-1/rules.d/leasekeeper-hooks.rules", re.sub(r"verbs = \[.*\]", verbs, rules))
+
+    def has_current_user():
+        text = box.try_sh("cat /run/myapp/db.json").stdout
+        return text and json.loads(text)["user"] == paste(program, USER).partition("@")[0]
+
+    box.put("/etc/systemd/system/myapp.service", "[Service]\nType=oneshot\nRemainAfterExit=yes\nUser=myapp\nRuntimeDirectory=myapp\n"
+            f"ExecStart=cp {output} /run/myapp\n")
+    verbs = code("restart my service", "verbs = ")
+    permit(verbs)
+    paste(f"""sed -i '/^secret "db"/a grace = "1s"  mint_burst = 10' {CONFIG}""")
+    reboot(box)  # A reload does not refill the rate limit.
+    box.sh(f"cat >>{CONFIG}", code("JSON or YAML", "template {"))
+    paste("leasekeeper reload")
+    wait_until("the hook to start the stopped service", has_current_user)
+
+    permit(verbs.replace("]", ", " + code(task, '"try-') + "]"))
+    paste(f"""sed -i 's/action = "restart"/{code(task, "action = ")}/' {CONFIG}""")
+    paste(code(task, "leasekeeper reload"))
+    old = paste(program, USER).partition("@")[0]
+    paste("leasekeeper rotate db")
+    wait_until("the hook to release the old user", lambda: old not in own_box.mariadb.users("notes"))
+    assert not box.is_active("myapp")
+    paste("leasekeeper health", "ok")
+
+    paste(code(task, "systemctl start"))
+    assert has_current_user()
+    paste("leasekeeper rotate db")
+    wait_until("the hook to restart the running service", has_current_user)
+
+
+def test_backup_without_secrets_restores_the_agent(own_box, paste, program):
+    task, old = "backup of the host", paste(program, USER)
+    included = f"{code(task, '/etc/leasekeeper')} /etc/systemd/system/leasekeeperd.socket.d"
+    paste(f"tar -cPf backup.tar {included}; systemctl stop leasekeeperd.socket leasekeeperd")
+    paste(f"rm -r {included} {code(task, '/run')}/leasekeeper/* {code(task, '/etc/credstore')} /var/lib/systemd/credential.secret")
+    paste("tar -xPf backup.tar")
+    paste(code("add a host", "useradd").partition("agent.tar\n")[2])
+    assert paste(program, USER) != old
+    paste("runuser -u myapp -- leasekeeper get hello message", "Hello from Vault")
+    paste(f"runuser -u myapp -- {CERTIFICATE}")
+
+
+def test_agent_reaches_vault_through_the_proxy_of_a_drop_in(own_box, paste, program):
+    old = paste(program, USER)
+    with connect_proxy() as proxy:
+        drop_in = code("open in a firewall", "[Service]").replace("http://proxy.example.org:3128", proxy.url)
+        own_box.box.drop_in("leasekeeperd.service", drop_in.replace("VAULT_PROXY_ADDR", "HTTPS_PROXY"))
+        paste("systemctl daemon-reload; systemctl restart leasekeeperd; leasekeeper rotate tls")
+        assert not proxy.targets
+        own_box.box.drop_in("leasekeeperd.service", drop_in)
+        paste("systemctl daemon-reload; systemctl restart leasekeeperd")
+        assert paste(program, USER) == old
+        paste("leasekeeper rotate db")
+        assert paste(program, USER) != old
+        assert proxy.targets == {paste('printf %s "${VAULT_ADDR#https://}"')}

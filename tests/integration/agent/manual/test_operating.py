@@ -12,7 +12,7 @@ import time
 import pytest
 
 from daemons import base_env
-from lease_support import CALM, Made, accessor, block, relaunch, reload, status_of, token_lives, unix_time, user_of
+from lease_support import CALM, Made, accessor, audit_time, block, relaunch, reload, status_of, token_lives, unix_time, user_of
 from manual import code_of, replace_all
 from operating import add_blocks, answers, background, code, output_of, restart, run
 from servers import TOP, free_port, wait_until
@@ -199,3 +199,69 @@ def test_start_without_the_removed_secret_id_has_a_documented_message(stand):
     assert agent.stop() == 0
     shutil.rmtree(agent.state)
     relaunch(agent)
+
+
+def test_template_quotes_odd_passwords_for_json_and_yaml(stand):
+    """KV secrets supply the odd passwords. test_operating_hosts.py runs the hook."""
+    yaml = pytest.importorskip("yaml")
+    agent, names = stand.provision(**CALM).make_agent(), stand.names
+    passwords = ["".join(map(str, ODD_VALUES.values())), "".join(map(chr, range(1, 127))), "", "no", "null", "007", "a: b", "*a"]
+    template = re.sub(r" *on_change .*\n", "", code("JSON or YAML", "template {"))
+    forms = {"json": template, "yaml": re.sub(r'\{"user".*', code("JSON or YAML", "password: "), template)}
+    blocks = ""
+    for number, password in enumerate(passwords):
+        path = f"{names.kv1_mount}/odd{number}"
+        stand.vault.write(path, {"username": "ann", "password": password})
+        for form, text in forms.items():
+            blocks += replace_all(text, {"/run/leasekeeper/out/db.json": f"{agent.out}/{number}.{form}", "myapp": stand.ids.app_group,
+                                         "database/creds/notes": path})
+    add_blocks(stand, blocks)
+    agent.start()
+    for number, password in enumerate(passwords):
+        assert json.loads(pathlib.Path(agent.out, f"{number}.json").read_bytes()) == {"user": "ann", "password": password}
+        assert yaml.safe_load(pathlib.Path(agent.out, f"{number}.yaml").read_bytes()) == {"password": password}
+
+
+def test_dropped_user_is_traced_to_its_host_and_reader(stand):
+    began = time.time()
+    agent = stand.provision(**CALM).start_agent(grace="1s")
+    user, version, ready = user_of(stand), agent.versions()["db"], time.time()
+    output_of(stand, "leasekeeper rotate db")
+    wait_until("the user to be dropped", lambda: user not in stand.users())
+
+    script, log = code("given database user", "hash="), {"/var/log/vault/audit.log": stand.bao.audit_log}
+    issued_at, address = json.loads(output_of(stand, f"DB_USER={user}\n{script}", **log))
+    assert address == "127.0.0.1" and began <= audit_time({"time": issued_at}) <= ready
+    assert not run(stand, f"DB_USER={user}x\n{script}", **log).stdout
+    assert f"db: version {version} " in agent.log() and user not in agent.log()
+    assert re.search(rf"read .*\bdb\b.*version.{version} .*uid.{stand.ids.app}\b", agent.log())
+
+
+def test_syntax_check_needs_no_accounts_or_credentials(stand):
+    agent = stand.provision(**CALM).make_agent()
+    agent.config.secrets = code("second application", 'listener "unix"').replace('= "shop"', '= "no-such-account"')
+    agent.write_config()
+    check = (f"-config={agent.config_file}", code("check and apply", "-check="))
+    assert agent.check().returncode == 1 and agent.command(*check).returncode == 0
+    assert agent.edit("socket_mode", "socket_mod").command(*check).returncode == 1
+
+
+def test_expired_secret_id_in_a_file_is_replaced_without_a_restart(stand):
+    """The agent reads its secret ID from a file, as the Compose sidecar does."""
+    agent, task = stand.provision(**CALM).make_agent(wrapped=False), "secret ID has expired"
+    role = f"auth/approle/role/{stand.names.role}"
+    stand.vault.write(role, {"secret_id_ttl": "1s"})
+    agent.write_config()
+    agent.write_credentials()
+
+    def has_expired():
+        stand.vault.raw("POST", "auth/approle/tidy/secret-id")  # Otherwise Vault deletes expired secret IDs once a minute.
+        return stand.vault.raw("LIST", f"{role}/secret-id")[0] == 404
+
+    wait_until("the secret ID to expire", has_expired)
+    agent.launch().wait_log(code(task, "invalid"))
+    output_of(stand, code(task, "vault write"))
+    store = code("replace the secret ID", "# systemd\nid=").partition("# Compose\n")[2]
+    output_of(stand, store, **{"role/myapp": f"role/{stand.names.role}", code(task, "agent/"): agent.dir / "secret-id"})
+    agent.wait_ready()
+    assert stand.users() == {user_of(stand)}
