@@ -109,6 +109,19 @@ static void other_engines_400_is_a_refusal(void **state)
         (void)state;
 }
 
+/* Vault creates an IAM user before it attaches the policy, so each attempt leaves one behind. */
+static void refusal_by_aws_itself_is_not_an_outage(void **state)
+{
+        world_at(DB)->error = "Error attaching user policy: NoSuchEntity: Policy does not exist. status code: 404";
+        start_with_400("aws");
+        assert_in_range(attempts_in(3600), 12, 60);
+        world_at(DB)->error = "Error creating IAM user: ServiceUnavailable: status code: 503";
+        world_run_for(301);
+        assert_true(attempts_in(200) >= 5);
+        expect_repair_within(301);
+        (void)state;
+}
+
 /* A restore of the database cures this error while applications wait. */
 static void missing_table_keeps_the_short_wait(void **state)
 {
@@ -145,6 +158,7 @@ int main(void)
                 world_test(reload_shortens_the_wait),
                 world_test(backend_outage_is_not_a_refusal),
                 world_test(other_engines_400_is_a_refusal),
+                world_test(refusal_by_aws_itself_is_not_an_outage),
                 world_test(missing_table_keeps_the_short_wait),
                 world_test(wait_shrinks_as_the_current_version_nears_its_expiry),
         };
