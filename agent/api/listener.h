@@ -63,7 +63,7 @@ extern const struct listener_kind listener_credential; /* LoadCredential= of sys
 /* --- listener_unix.c, for whoever else listens on a path --- */
 void listener_check_path(struct config_reader *r, const struct hcl_node *node, struct listener_block *block);
 void listener_check_machine(struct config_reader *r, const struct listener *l);
-/* ret_socket: new; NULL if the socket belongs to the service manager. Return: 0 or -errno, logged. */
+/* ret_socket: new. Return: 0 or -errno, logged. */
 int listener_open_path(const struct listener *l, int *ret_fd, struct own_socket **ret_socket);
 
 extern const struct config_schema listener_keys; /* those of Vault Agent's listeners */

@@ -169,7 +169,7 @@ int listener_open_path(const struct listener *l, int *ret_fd, struct own_socket 
         int fd, err = take_over(l, ret_fd);
 
         if (err != -ENOENT) {
-                *ret_socket = NULL;
+                *ret_socket = err == 0 ? own_socket_inherit(l->address) : NULL;
                 return err;
         }
         err = unixsock_listen(l->address, l->socket_mode, l->socket_gid, SOCKET_BACKLOG, &fd);

@@ -1,5 +1,5 @@
 /*
- * agent/api/own_socket.c: tracks the file of a UNIX socket that this agent has bound. A lost socket is only reported, because its
+ * agent/api/own_socket.c: tracks the file of a UNIX socket that this agent listens on. A lost socket is only reported, because its
  * path may have been freed for another agent. It is not watched, because a busy directory would keep waking the agent.
  */
 #include "agent/api/own_socket.h"
@@ -17,6 +17,7 @@ struct own_socket {
         char *path;
         int file_fd; /* The socket's file, under whatever name it has now; -1 if it could not be opened. */
         char *error; /* Set once the socket is lost. A deleted socket cannot get a name again. */
+        bool is_inherited;
 };
 
 struct own_socket *own_socket_new(const char *path)
@@ -24,6 +25,14 @@ struct own_socket *own_socket_new(const char *path)
         struct own_socket *s = mem_new(sizeof(*s));
 
         *s = (struct own_socket){.path = mem_strdup(path), .file_fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC)};
+        return s;
+}
+
+struct own_socket *own_socket_inherit(const char *path)
+{
+        struct own_socket *s = own_socket_new(path);
+
+        s->is_inherited = true;
         return s;
 }
 
@@ -64,7 +73,7 @@ void own_socket_free(void *self)
 
         if (!s)
                 return;
-        if (!has_left_path(s))
+        if (!s->is_inherited && !has_left_path(s))
                 (void)unlink(s->path);
         if (s->file_fd >= 0)
                 close(s->file_fd);

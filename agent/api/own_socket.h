@@ -1,4 +1,4 @@
-/* agent/api/own_socket.h: the file of a UNIX socket that this agent has bound, which others may delete, rename or replace. */
+/* agent/api/own_socket.h: the file of a UNIX socket that this agent listens on, which others may delete, rename or replace. */
 #ifndef AGENT_OWN_SOCKET_H
 #define AGENT_OWN_SOCKET_H
 
@@ -6,6 +6,7 @@ struct health;
 struct own_socket;
 
 struct own_socket *own_socket_new(const char *path); /* Return: new. Call it right after binding the socket. */
+struct own_socket *own_socket_inherit(const char *path); /* The same for a socket of the service manager, which is never deleted. */
 
 /* These accept NULL, and have the signatures of struct listener_kind. */
 void own_socket_check(void *self);                      /* Logs a lost socket, once. */

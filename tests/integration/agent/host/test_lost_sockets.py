@@ -94,3 +94,15 @@ def test_stop_deletes_only_its_own_socket(agent, kind):
     replace(path)
     assert agent.stop() == 0 and path.is_socket()
     assert agent.start().stop() == 0 and not path.exists()
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_socket_of_the_service_manager_is_reported_but_never_deleted(agent, is_deleted):
+    path = configure(agent, "unix")
+    agent.prefix += ["systemd-socket-activate", "-l", f"{agent.dir}/agent.sock", "-l", str(path)]
+    agent.launch().wait_log("app.sock as 4")
+    agent.process.wait_for("health", lambda: agent.health() == 200)
+    if is_deleted:
+        path.unlink()
+    assert health(agent)["reasons"] == [f"listener: {path} {LOST}"] * is_deleted
+    assert agent.stop() == 0 and path.exists() != is_deleted
