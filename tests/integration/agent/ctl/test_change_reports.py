@@ -163,6 +163,20 @@ def test_log_names_who_requested_a_rotation(site):
     assert "pasted-password" not in site.agent.log()
 
 
+def test_stopping_agent_does_not_log_the_name_in_a_rotation_request(site):
+    # The agent waits for its program, which ignores SIGTERM and exits once its file is deleted.
+    running = site.agent.dir / "running"
+    command = ["sh", "-c", f"trap '' TERM; echo yes >{running}; while [ -e {running} ]; do sleep 0.1; done"]
+    site.start('env_template "A" { contents = "one" }\n', f'exec {{ command = {json.dumps(command)}  kill_after = "5m" }}\n')
+    site.agent.wait_file("running")
+    site.agent.process.send(signal.SIGTERM)
+    site.agent.wait_log("shutting down on a signal")
+    status = site.agent.ask("POST", "rotate/pasted-password").status
+    running.unlink()
+    assert (status, site.agent.wait()) == (503, 0)
+    assert "pasted-password" not in site.agent.log()
+
+
 def test_start_before_a_broken_template_is_reported_once_and_not_delayed(site):
     path = site.put("db", p="one", extra="one")
     site.start(secret("db", path), template(path, "data.extra"))
