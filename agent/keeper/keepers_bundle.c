@@ -18,10 +18,14 @@ static char *chain_of(const struct keeper *k)
 
 static bool is_in_a_bundle(const struct keeper *leaf)
 {
-        for (const struct keeper *k = leaf->all->first; k; k = k->next)
-                if (k->cfg && k->cfg->spec.bundle && keeper_content(k) &&
-                    keeper_verify_is_covered(keeper_content(k)->data, keeper_content(leaf)->data))
+        const struct store_version *certificate = keeper_content(leaf);
+
+        for (const struct keeper *k = leaf->all->first; certificate && k; k = k->next) {
+                const struct store_version *bundle = k->cfg && k->cfg->spec.bundle ? keeper_content(k) : NULL;
+
+                if (bundle && keeper_verify_is_covered(bundle->data, certificate->data))
                         return true;
+        }
         return false;
 }
 
