@@ -4,7 +4,8 @@ bench.py [app] [agent] [templates] [certificates] [fetch] [delivery] [consumers]
          [go] [restarts] [relay] [image] [previous] [instructions]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
-BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say
+BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say; the proxy's and the relay's throughput has at least
+                           that many rounds, each of 10 s
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
 DB=mysql|PATH              runs MySQL; without the app part, whose peers use MariaDB's INSERT ... RETURNING
 
@@ -55,6 +56,9 @@ class Plan:
 
     rounds: int = 5
     seconds: int = 3
+    # The throughput of the proxy and the relay varies so much that their rounds are longer, and they add rounds up to a time limit.
+    long_seconds: int = 10
+    part_limit_seconds: int = 15 * 60
     rotation_seconds: int = 15
     million_requests: int = 1_000_000
     million_rotations: int = 100
@@ -64,7 +68,8 @@ class Plan:
 
 def plan():
     quick = os.environ.get("BENCH_QUICK") == "1"
-    made = Plan(rounds=1, seconds=1, rotation_seconds=4, million_requests=0, quick=True) if quick else Plan()
+    trial = Plan(rounds=1, seconds=1, long_seconds=1, part_limit_seconds=0, rotation_seconds=4, million_requests=0, quick=True)
+    made = trial if quick else Plan()
     for name in ("rounds", "seconds"):
         text = os.environ.get(f"BENCH_{name.upper()}")
         if text:

@@ -183,10 +183,13 @@ class Results:
         """Return: the median over the rounds; None where it was not measured."""
         return median([run.get(what) for run in self.runs.get((cell, who), [])])
 
+    def ratios(self, cell: str, who: str, other: str, what: str) -> list[float]:
+        rounds = zip(self.runs.get((cell, who), []), self.runs.get((cell, other), []), strict=True)
+        return [ours[what] / theirs[what] for ours, theirs in rounds if ours.get(what) is not None and theirs.get(what)]
+
     def ratio(self, cell: str, who: str, other: str, what: str) -> float | None:
         """Return the median of the rounds' ratios, because the machine's speed changes between rounds."""
-        rounds = zip(self.runs.get((cell, who), []), self.runs.get((cell, other), []), strict=True)
-        return median([ours[what] / theirs[what] for ours, theirs in rounds if ours.get(what) is not None and theirs.get(what)])
+        return median(self.ratios(cell, who, other, what))
 
     def as_list(self):
         return [{"cell": cell, "who": who, "runs": runs} for (cell, who), runs in self.runs.items()]

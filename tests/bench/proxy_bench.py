@@ -14,6 +14,7 @@ import ceilings
 import measure
 import provision
 import report
+import rounds
 from agent_bench import POLICY, Candidate, Ground, Job, say
 from daemons import UnixConnection, ask
 from fakes import proxy as relays
@@ -27,6 +28,7 @@ FIXED = f"{OURS}, {FIXED_LIMIT}"
 CONNECTIONS = 8
 DELAY_MS = 20
 THROUGHPUT_GOALS = {64: ">= 1.2", 256: ">= 1.0"}  # by the number of clients
+CLIENTS = {OURS: (64, 256), THEIRS: (64, 256), FIXED: (256,)}
 SLOW_MS, CHUNKED_BODIES = 500, 32
 CHUNKED = f"{CHUNKED_BODIES} chunked bodies of 200 KB"
 SILENT, SILENT_REQUESTS, HANG_SECONDS = "one silent connection", 60, 10
@@ -93,6 +95,7 @@ listener "unix" {{ address = "{self.socket}"  tls_disable = true  socket_mode = 
 class Bench:
     def __init__(self, plan: Any, folder: str):
         self.plan, self.results = plan, measure.Results()
+        self.deadline = time.monotonic() + plan.part_limit_seconds
         self.few_rounds = min(plan.rounds, 3)
         self.versions: dict[str, str] = {}
         self.tools = ceilings.Tools(os.path.join(folder, "tools"))
@@ -110,10 +113,10 @@ class Bench:
                 vault.call("DELETE", "sys/audit/file")  # The server's CPU time limits both proxies, and the audit log adds to it.
             self.versions = self.ground.versions()
             self.measure_cost()
-            self.measure_throughput()
             self.measure_chunked_bodies()
             self.measure_silent_connection()
             self.measure_memory()
+            self.measure_throughput()  # This comes last, because it uses the remaining time.
         finally:
             self.ground.stop()
 
@@ -172,12 +175,18 @@ class Bench:
     def measure_throughput(self) -> None:
         port, warm_up = free_port(), 2 * self.plan.seconds  # A proxy may first need a TLS handshake for each client.
         with self.tool(self.tools.delay, port, self.ground.bao.port, DELAY_MS):
-            for who in [OURS, FIXED, THEIRS] * self.plan.rounds:
-                say(f"{who} with the server {DELAY_MS} ms away ...")
-                with self.proxy(who, f"https://127.0.0.1:{port}") as proxy:
-                    for clients in THROUGHPUT_GOALS:
-                        done = self.load(proxy.socket, ENCRYPT, clients, "--warm", warm_up, "--seconds", warm_up + self.plan.seconds)
-                        self.results.add(f"{clients} clients", who, **done, **proxy.footprint())
+            for number in rounds.until_precise(self.plan.rounds, self.deadline, self.ratios):
+                say(f"round {number + 1} with the server {DELAY_MS} ms away ...")
+                for who in reversed(CLIENTS) if number % 2 else CLIENTS:
+                    with self.proxy(who, f"https://127.0.0.1:{port}") as proxy:
+                        for clients in CLIENTS[who]:
+                            done = self.load(proxy.socket, ENCRYPT, clients, "--warm", warm_up,
+                                             "--seconds", warm_up + self.plan.long_seconds)
+                            self.results.add(f"{clients} clients", who, **done, **proxy.footprint())
+
+    def ratios(self) -> list[rounds.Ratios]:
+        return [rounds.Ratios(f"{clients} clients, {title}", self.results.ratios(f"{clients} clients", OURS, THEIRS, what))
+                for title, what in (("requests/s", "good_per_second"), ("p99", "p99_us")) for clients in THROUGHPUT_GOALS]
 
     def measure_chunked_bodies(self) -> None:
         say(f"{CHUNKED} ...")
@@ -248,8 +257,9 @@ class Bench:
             (f"CPU for `{ENCRYPT}`, µs", ENCRYPT, "app_us", 0), (f"System calls for `{ENCRYPT}`", ENCRYPT, "calls", 1),
             (f"CPU for a {CACHED}, µs", CACHED, "app_us", 1), (f"Reads of a {CACHED} per second", CACHED, "per_second", 0),
             ("Memory, MB", CACHED, "memory_mb", 1), ("Peak memory, MB", CACHED, "peak_mb", 1)])
-        rows = [self.throughput_row(clients, who) for clients in THROUGHPUT_GOALS for who in (OURS, FIXED, THEIRS)]
+        rows = [self.throughput_row(clients, who) for clients in THROUGHPUT_GOALS for who in CLIENTS if clients in CLIENTS[who]]
         throughput = report.table(["clients: proxy", "requests/s", "p50, ms", "p99, ms", "peak memory, MB", "failed"], rows)
+        ratios = report.table([f"{OURS} / {THEIRS}", *rounds.HEAD], [each.row() for each in self.ratios()])
         chunked = report.comparison(f"server {SLOW_MS} ms away", self.results, (OURS, THEIRS), [
             (f"{CHUNKED}, s", CHUNKED, "seconds", 2)])
         silent = report.comparison(SILENT, self.results, (OURS, THEIRS), [
@@ -257,7 +267,7 @@ class Bench:
         memory = report.comparison("1,000 clients on TCP", self.results, (OURS,), [
             ("Peak memory, MB", "memory", "peak_mb", 1), ("Peak of TCP buffers, MB", "memory", "sockets_mb", 1),
             ("Failed requests", "memory", "failed", 0)])
-        return "\n\n".join([report.goals_table(self.targets()), cost, f"With the server {DELAY_MS} ms away:", throughput,
+        return "\n\n".join([report.goals_table(self.targets()), cost, f"With the server {DELAY_MS} ms away:", throughput, ratios,
                             chunked, silent, memory, f"Versions: {self.versions}.{self.calls.remark}\n"])
 
 

@@ -7,10 +7,12 @@ import contextlib
 import http.client
 import re
 import sys
+import time
 from typing import Any
 
 import measure
 import report
+import rounds
 import servers
 from agent_bench import say
 from pool_fixture import PoolFixture
@@ -103,6 +105,7 @@ def throughput(port: int, pid: int | None, seconds: int) -> dict[str, float]:
 
 class Bench:
     def __init__(self, plan: Any) -> None:
+        self.deadline = time.monotonic() + plan.part_limit_seconds
         self.plan, self.results, self.noise = plan, measure.Results(), measure.noise()
         self.versions = {"HAProxy": version(f"{servers.TOP}/build/programs/haproxy/usr/sbin/haproxy", "-v"),
                          "nginx": version(NGINX, "-v")}
@@ -116,10 +119,13 @@ class Bench:
             self.results.add("idle", who, **idle_memory(port, pid))
             measure.wait_until_idle([pid])
         order = [*relays.items(), (DIRECT, (nginx.private_port(), None))]
-        for number in range(self.plan.rounds):
-            say(f"round {number + 1} of {self.plan.rounds} ...")
+        for number in rounds.until_precise(self.plan.rounds, self.deadline, self.ratios):
+            say(f"round {number + 1} ...")
             for who, (port, pid) in order[::-1] if number % 2 else order:
-                self.results.add("busy", who, **throughput(port, pid, self.plan.seconds))
+                self.results.add("busy", who, **throughput(port, pid, self.plan.long_seconds))
+
+    def ratios(self) -> list[rounds.Ratios]:
+        return [rounds.Ratios("Requests a second", self.results.ratios("busy", OURS, HAPROXY, "per_second"))]
 
     def targets(self) -> list[report.Goal]:
         return [report.Goal("-relay: requests a second / HAProxy in TCP mode", ">= 0.9",
@@ -134,8 +140,9 @@ class Bench:
             (f"Memory added by {IDLE_CONNECTIONS:,} idle connections, MB", "idle", "added_mb", 1),
             ("Memory with them, MB", "idle", "total_mb", 1)])
         versions = "; ".join(f"{name} {number}" for name, number in self.versions.items())
-        return "\n\n".join([report.goals_table(self.targets()), table,
-                            f"Medians of {self.plan.rounds} interleaved rounds of {self.plan.seconds} s. "
+        ratios = report.table([f"{OURS} / {HAPROXY}", *rounds.HEAD], [each.row() for each in self.ratios()])
+        return "\n\n".join([report.goals_table(self.targets()), table, ratios,
+                            f"Medians of interleaved rounds of {self.plan.long_seconds} s. "
                             f"Others used {100 * self.noise:.0f} % of the machine before the run. Versions: {versions}.\n"])
 
 
