@@ -1,6 +1,7 @@
 """A pytest plugin with the fixtures that all suites share: servers for the whole run, and daemons for one test."""
 
 import os
+import re
 import shutil
 
 import pytest
@@ -26,10 +27,22 @@ def pytest_configure_node(node):
     node.workerinput["seeds"] = node.config.shared_scratch.seeds
 
 
+def exited_servers(fixtures):
+    """Yield a report section for each Vault server that has exited by itself. Its log is deleted with the scratch directory."""
+    for server in {each.bao if isinstance(each, (Pair, Stand)) else each
+                   for each in fixtures if isinstance(each, (servers.OpenBao, Pair, Stand))}:
+        if server.process and not server.process.running():
+            log = server.process.log_text()
+            crash = re.search(r"^(panic|fatal error):.{,6000}", log, re.MULTILINE | re.DOTALL)  # Go's stack dump may be much longer.
+            yield f"{server.name} exited with {server.process.popen.returncode}", crash[0] if crash else log[-3000:]
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
     outcome = yield
     report = outcome.get_result()
+    if report.failed:
+        report.sections.extend(exited_servers(getattr(item, "funcargs", {}).values()))
     if report.when == "call":
         item.test_failed = report.failed
         stand = item.funcargs.get("stand") or item.funcargs.get("own_stand") or item.funcargs.get("scene")
