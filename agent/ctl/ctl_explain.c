@@ -22,7 +22,7 @@ struct phrase {
 static const struct phrase causes[] = {
         {"first", "there is no version yet"},
         {"expired", "the last version has expired"},
-        {"gone", "Vault no longer knows its lease"},
+        {"gone", "the last version was revoked or deleted, or has lost its user or issuer"},
         {"renewal_failing", "renewal is failing and less than a tenth of the TTL remains"},
         {"rejected", "a consumer reported that the credentials were rejected"},
         {"rotate", "an operator requested a rotation"},

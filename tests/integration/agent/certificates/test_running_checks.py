@@ -1,6 +1,9 @@
 """A running agent notices a revoked certificate, and a trust bundle that drops its CA. The simulation has the timing."""
 
+import subprocess
+
 import pytest
+from daemons import base_env, bin_dir
 from pki_mount import Pki
 from servers import wait_until
 
@@ -68,6 +71,10 @@ class Site(Pki):
         expected = "".join(sorted(root["certificate"] + "\n" for root in roots))
         wait_until("the bundle", lambda: self.agent.read("trust.pem") == expected)
 
+    def explain(self):
+        command = [f"{bin_dir()}/leasekeeper", "-socket", self.agent.socket, "explain", "tls"]
+        return subprocess.run(command, env=base_env(), capture_output=True, text=True, check=True, timeout=60).stdout
+
     def health(self):
         response = self.agent.ask("GET", "health")
         assert response.status == 200
@@ -97,6 +104,7 @@ def test_revoked_certificate_is_served_while_its_role_cannot_issue(site):
     site.wait_health("degraded", "unknown role")
     assert "the certificate was revoked" in site.agent.ask("GET", "health").text
     assert (site.health(), site.serial()) == ("degraded", first)
+    assert "the last version was revoked" in site.explain()
     site.vault.write(f"{site.mount}/roles/new", ROLE)
     site.reload(certificate().replace("/web", "/new"))
     site.wait_health("ok")
