@@ -48,7 +48,7 @@ HEAD = ("rounds", "median", "range", "verdict", f"{CONFIDENCE:.0%} interval of t
 
 def until_precise(least: int, deadline: float, ratios: Callable[[], Sequence[Ratios]],
                   clock: Callable[[], float] = time.monotonic) -> Iterator[int]:
-    """Yield the numbers of `least` rounds, and of further ones until all ratios are precise or a round would end after the deadline."""
+    """Yield the numbers of `least` rounds, and of more until all ratios are precise or a round would end after the deadline."""
     began = clock()
     for done in itertools.count(1):
         yield done - 1
