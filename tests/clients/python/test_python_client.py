@@ -159,14 +159,22 @@ def test_malformed_response_is_not_quoted(response, tmp_path, background):
 
 
 def handshake(server_context, ca, host="localhost"):
-    """Return the serial number and ALPN protocol of a verified handshake."""
+    """Return the serial number and ALPN protocol of a verified handshake.
+
+    Both sides run on this thread. A thread that has used OpenSSL takes a global lock as it exits, even after join() has returned,
+    and a child that is forked at that moment would wait for the lock forever.
+    """
     context = ssl.create_default_context(cadata=ca)
     context.set_alpn_protocols(["h2"])
-    ours, theirs = socket.socketpair()
-    with concurrent.futures.ThreadPoolExecutor(1) as executor:
-        accepted = executor.submit(server_context.wrap_socket, theirs, server_side=True)
-        with context.wrap_socket(ours, server_hostname=host) as tls, accepted.result(30):
-            return int(tls.getpeercert()["serialNumber"], 16), tls.selected_alpn_protocol()
+    ours, theirs = socket.socketpair(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    with (context.wrap_socket(ours, server_hostname=host, do_handshake_on_connect=False) as tls,
+          server_context.wrap_socket(theirs, server_side=True, do_handshake_on_connect=False) as server):
+        for side in (tls, server):
+            with pytest.raises(ssl.SSLWantReadError):
+                side.do_handshake()
+        tls.do_handshake()
+        server.do_handshake()
+        return int(tls.getpeercert()["serialNumber"], 16), tls.selected_alpn_protocol()
 
 
 @pytest.mark.quick
