@@ -33,6 +33,7 @@ def shell_arguments(stand, script, **replacements):
     agent, names, ids = stand.agent, stand.names, stand.ids
     client = stand.scratch.program(os.path.join(bin_dir(), "leasekeeper"), ids.app)
     script = replace_all(script, {
+        stand.scratch.top: stand.scratch.top,  # It begins with /run/leasekeeper if /run is a tmpfs.
         "runuser -u myapp --": shlex.join(ids.prefix(ids.app)), "runuser -u shop --": shlex.join(ids.prefix(ids.stranger)),
         "/run/leasekeeper": agent.run_dir, "/etc/leasekeeper": agent.conf, "role/notes": f"role/{names.role}",
         "!= notes": f"!= {names.role}", "database/creds/notes": names.creds_path, **replacements})
