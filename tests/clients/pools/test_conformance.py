@@ -260,6 +260,20 @@ def test_locked_expired_and_dropped_users_are_replaced_although_their_leases_are
         scenario.wait_until_retired()
 
 
+@on_mysql
+def test_expired_user_is_replaced_while_logins_overlap(scenario):
+    """MariaDB accepts these logins, and fails only their statements."""
+    scenario.start_agent()
+    with database_relay(scenario, SlowLogins(0.2).admit) as address:
+        scenario.open(**address, size=12, reuse="no").start_load(workers=12, pause_ms=20)
+        user = scenario.wait_for_commit()
+        wait_until("the acknowledgement", lambda: scenario.requests("ack"))
+        version = scenario.status()["version"]
+        scenario.sql(f"ALTER USER {user} PASSWORD EXPIRE")
+        wait_until("a replacement", lambda: scenario.end_sessions(user) or scenario.status()["version"] != version)
+        scenario.wait_for_commit(other_than={user})
+
+
 def test_missing_privilege_does_not_replace_a_valid_lease(scenario):
     pool = scenario.start_agent().open()
     old = pool.user()

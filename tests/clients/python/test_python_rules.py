@@ -212,6 +212,20 @@ def test_login_that_began_before_a_refusal_proves_nothing(monkeypatch):
     assert sim.delay_behind_a_hung_login() == 1
 
 
+@pytest.mark.parametrize(("code", "working"), [pytest.param(1820, None, id="expired"), pytest.param(1045, 1, id="wrong")])
+def test_late_login_ends_a_refusal_unless_the_password_has_expired(monkeypatch, code, working):
+    def succeed_after_a_failed_test(credentials):
+        sim.rotation.on_statement_error(sim.error)
+        assert not sim.run(1)
+
+    sim = Simulation(monkeypatch, Exception(code, ""), grace_ms=30000)
+    sim.attempt()
+    sim.attempt(succeed_after_a_failed_test)
+    assert sim.run(10) == working
+    sim.accepted = "1"
+    assert sim.run(6) == 1
+
+
 def test_refusal_is_logged_while_other_threads_can_log_in(monkeypatch):
     sim = Simulation(monkeypatch)
     rotation = sim.rotation

@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 from ._client import Client, Stream, Subscription, start_thread
 from ._protocol import Error, Secret
-from ._sql_errors import REFUSALS, Failure, classify, is_mysql, lacks_privilege
+from ._sql_errors import REFUSALS, Failure, classify, fails_only_statements, is_mysql, lacks_privilege
 
 T = TypeVar("T")
 Credentials = dict[str, str]  # The keyword arguments user and password, which all drivers accept.
@@ -291,7 +291,8 @@ class Rotation:
                 self.subscription.wake()
                 raise
             with self.lock:
-                self.on_success(version, session.started)
+                if session.is_test or not (version.refusal and fails_only_statements(version.refusal)):
+                    self.on_success(version, session.started)
             return connection
         finally:
             with self.lock:

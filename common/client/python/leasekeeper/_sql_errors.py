@@ -38,6 +38,11 @@ def classify(error: BaseException) -> Failure | None:
     return None
 
 
+def fails_only_statements(refusal: BaseException) -> bool:
+    """Return whether logins succeed despite the refusal, as with an expired password. Only a statement shows that it has ended."""
+    return _code(refusal) == "1820"
+
+
 def lacks_privilege(error: BaseException) -> bool:
     """Return whether a statement failed as it does in the open session of a dropped user."""
     return bool(re.fullmatch("1044|1045|1142|1143|1370|1820|28...|3F000|42501|42704|42883|42P01", _code(error)))
