@@ -58,7 +58,8 @@ def install(path, text):
 
 
 def as_application(home, command):
-    return f"cd {home}; PATH={home}:$PATH; exec runuser -u myapp -- {command}"
+    """The real runuser sets LOGNAME too. PyMySQL needs it on Python 3.13, because the tests' user IDs have no account."""
+    return f"cd {home}; export LOGNAME=myapp PATH={home}:$PATH; exec runuser -u myapp -- {command}"
 
 
 def rotate(stand):
