@@ -17,11 +17,7 @@ class Failure:
     reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
 
 
-EXPECTED: dict[str, Failure] = {
-    "test_exec.py::test_inherited_token_and_replaced_variable_are_noted_only_on_a_terminal":
-        Failure("AssertionError: assert [] == ['leasekeeper",
-                "prints its notes about inherited variables only in the foreground of an interactive shell"),
-}
+EXPECTED: dict[str, Failure] = {}
 
 
 def name_of(test):
