@@ -95,9 +95,10 @@ void keeper_note_rotation(struct keeper *k, struct instant now)
         life_on_request(&k->life, now);
 }
 
+/* Each step repeats this call, but only the first one is a request. */
 void keeper_note_parameters(struct keeper *k, struct instant now)
 {
-        if (config_is_whole(k->all->config))
+        if (config_is_whole(k->all->config) && !(k->life.has_current && k->life.current.evidence.is_requested))
                 life_on_request(&k->life, now);
 }
 

@@ -107,6 +107,22 @@ static void valid_lease_is_looked_up_once_and_the_wait_goes_on(void **state)
         (void)state;
 }
 
+static void each_signal_causes_one_delayed_lookup(void **state)
+{
+        configure(LONG_GRACE);
+        rotate("db");
+        world_signal(SIGUSR1);
+        world_run_for(4);
+        assert_int_equal(world_asked(LOOKUP), 0);
+        world_run_for(100);
+        assert_int_equal(world_asked(LOOKUP), 1);
+        revoke_all_leases();
+        world_signal(SIGUSR1);
+        world_run_for(7);
+        assert_file("out", "u3");
+        (void)state;
+}
+
 static void forbidden_lookup_is_not_repeated_and_the_wait_goes_on(void **state)
 {
         world_at(LOOKUP)->status = 403;
@@ -232,6 +248,7 @@ int main(void)
                 T(revoked_lease_ends_the_wait_for_the_previous_version),
                 T(revoked_lease_ends_the_wait_for_the_rate_limit),
                 T(valid_lease_is_looked_up_once_and_the_wait_goes_on),
+                T(each_signal_causes_one_delayed_lookup),
                 T(forbidden_lookup_is_not_repeated_and_the_wait_goes_on),
                 T(repeated_requests_cause_at_most_one_lookup_a_second),
                 T(reason_is_the_rate_limit_if_that_outlasts_the_grace_period),
