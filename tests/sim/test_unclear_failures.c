@@ -86,6 +86,46 @@ static unsigned attempts_in(double seconds)
         return world_asked(DB) - before;
 }
 
+static void only_refused_statements_lengthen_the_wait(void **state)
+{
+        static const char *const refused[] = {
+                "Error 1064: syntax",
+                "Error 1142: denied",
+                "Error 1045 (28000): Access denied for user 'vault'@'%'",
+                "Error 1698 (28000): Access denied for user 'vault'@'10.%'",
+                "Error 1046 (3D000): No database selected",
+                "Error 1133 (28000): no matching row",
+                "Error 3619 (HY000): Illegal privilege level",
+                "Error 1141 (42000): no such grant",
+                "Error 1227 (42000): you need the RELOAD privilege(s)",
+        };
+        static const char *const passing[] = {
+                "Error 1045 (28000): Access denied for user 'vault'@'10.0.0.1'",
+                "Error 1227 (42000): you need the CREATE USER privilege(s)",
+                "Error 1040 (42000): Too many connections",
+                "Error 1203 (42000): max_user_connections",
+                "Error 1226 (42000): max_user_connections",
+                "Error 1461 (42000): max_prepared_stmt_count",
+                "Error 1049 (42000): Unknown database",
+                "Error 1305 (42000): PROCEDURE does not exist",
+                "Error 1959 (OP000): Invalid role specification",
+                "Error 1290 (HY000): --read-only",
+                "Error 1047 (08S01): WSREP has not yet prepared node",
+        };
+
+        start_with(REFUSED);
+        world_run_for(30000);
+        for (size_t i = 0; i < array_len(refused); i++) {
+                world_at(DB)->error = refused[i];
+                assert_in_range(attempts_in(3600), 12, 60);
+        }
+        for (size_t i = 0; i < array_len(passing); i++) {
+                world_at(DB)->error = passing[i];
+                assert_true(attempts_in(3600) > 300);
+        }
+        (void)state;
+}
+
 static void start_with_400(const char *engine)
 {
         world.database_type = engine;
@@ -156,6 +196,7 @@ int main(void)
                 world_test(earlier_outage_does_not_lengthen_the_wait),
                 world_test(rotation_shortens_the_wait_but_makes_no_attempt),
                 world_test(reload_shortens_the_wait),
+                world_test(only_refused_statements_lengthen_the_wait),
                 world_test(backend_outage_is_not_a_refusal),
                 world_test(other_engines_400_is_a_refusal),
                 world_test(refusal_by_aws_itself_is_not_an_outage),
