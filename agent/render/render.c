@@ -35,6 +35,23 @@ static void on_input(void *arg)
                 target_changed(&r->target, pace, pace);
 }
 
+/*
+ * The file is not removed, because it may hold other settings, and passes its owner and mode on to the next one. If the template has
+ * an action, that tells the program about the next lease.
+ */
+static void warn_of_revocation(const struct target *t)
+{
+        struct renders *all = renders_of(t);
+
+        if (all->has_warned_of_revocation || !t->group->all->ctx.config->revoke_on_stop || !t->has_file ||
+            t->delivery.actions_len > 0 || json_object_size(t->delivery.written) == 0)
+                return;
+        all->has_warned_of_revocation = true;
+        log_warn("shutdown: template %s keeps credentials that on_stop is revoking; restart its program once the "
+                 "agent is healthy again, or set on_stop = \"keep\"",
+                 target_name(t));
+}
+
 void render_on_secret(struct dependency *d, enum store_change change)
 {
         struct render *r = (struct render *)d->target;
@@ -43,6 +60,8 @@ void render_on_secret(struct dependency *d, enum store_change change)
                 d->is_missing = false;
                 r->missing--;
         }
+        if (change == STORE_LOST && store_is_stopping(d->secret))
+                warn_of_revocation(d->target);
         if (change == STORE_FAILING) /* Commands no longer wait for this template. */
                 loop_timer_in(renders_of(d->target)->patience, 0);
         /* A failure can end the wait for a certificate that matches the chain. */

@@ -32,6 +32,7 @@ struct renders {
         uint64_t patience_usec; /* CLOCK_BOOTTIME: after a start or reload, actions wait until then for all files */
         uint64_t failed_usec;   /* CLOCK_BOOTTIME: since when a template has failed for good; 0: none has */
         bool awaits_files;
+        bool has_warned_of_revocation;
         size_t last_expected; /* Where the search for a waiting template resumes. */
 };
 
