@@ -93,7 +93,7 @@ def test_threads_survive_an_error_of_the_driver_and_stop_with_the_pool(pool, jav
     pool.rotate()
     assert "the test thread continues after java.lang.NoClassDefFoundError" in java.log()
     assert "cannot log in with " + pool.agent.ask("GET", "secrets/db").json()["data"]["password"] not in java.log()
-    wait_until("the three permanent threads", lambda: java("threads") == "3", 60)
+    wait_until("the four permanent threads", lambda: java("threads") == "4", 60)
     java("close")
     wait_until("the threads to stop", lambda: java("threads") == "0", 60)
 

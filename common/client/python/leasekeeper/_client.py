@@ -180,6 +180,9 @@ class Stream:
         self.stopped = self.inherited = False
 
     def run(self) -> None:
+        uwsgi, monkey = sys.modules.get("uwsgi"), sys.modules.get("gevent.monkey")
+        if not getattr(uwsgi, "has_threads", True) and not (monkey and monkey.is_module_patched("threading")):
+            log.warning("an idle worker will miss rotations of secret %s; set uWSGI's option enable-threads", self.name)
         delay = 0.05
         while not self.stopped:
             try:

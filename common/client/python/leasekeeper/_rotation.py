@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 from ._client import Client, Stream, Subscription, start_thread
 from ._protocol import Error, Secret
-from ._sql_errors import REFUSALS, Failure, classify, fails_only_statements, is_mysql, lacks_privilege
+from ._sql_errors import REFUSALS, Failure, classify, fails_only_statements, is_mysql, lacks_privilege, may_hide_refusal
 
 T = TypeVar("T")
 Credentials = dict[str, str]  # The keyword arguments user and password, which all drivers accept.
@@ -345,8 +345,7 @@ class Rotation:
         failure = classify(error)
         version.untestable = failure is Failure.FULL and version is not self.working
         if failure not in REFUSALS:
-            # A server may report a refusal in another language, but it names the user.
-            version.suspect = version.suspect or (not failure and version.user in str(error))
+            version.suspect = version.suspect or (not failure and may_hide_refusal(error, version.user))
             return
         if not version.refusal:
             self.messages.append((logging.WARNING, f"the database refused {version}: {_describe(error, version)}"))

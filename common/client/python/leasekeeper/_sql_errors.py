@@ -20,12 +20,18 @@ REFUSALS = (Failure.WRONG_PASSWORD, Failure.REFUSED)
 
 def _code(error: BaseException) -> str:
     if is_mysql(error):
-        return str(error.args[0])
+        return str(_number(error))
+    if error.args and isinstance(error.args[0], dict):  # pg8000 passes on the fields of the server's message.
+        return str(error.args[0].get("C", ""))
     return str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or "")
 
 
+def _number(error: BaseException) -> object:
+    return error.args[0] if error.args and isinstance(error.args[0], int) else getattr(error, "errno", None)
+
+
 def is_mysql(error: BaseException) -> bool:
-    return bool(error.args) and isinstance(error.args[0], int)
+    return isinstance(_number(error), int)
 
 
 def classify(error: BaseException) -> Failure | None:
@@ -36,6 +42,11 @@ def classify(error: BaseException) -> Failure | None:
         if re.search(messages, str(error)) if code in ("", "08P01") else re.fullmatch(codes, code):
             return failure
     return None
+
+
+def may_hide_refusal(error: BaseException, user: str) -> bool:
+    """A translated refusal still names the user. MySQL and MariaDB may ask an unknown user for a plugin that the driver lacks."""
+    return user in str(error) or bool(re.search("auth method|[Pp]lugin", str(error)))
 
 
 def fails_only_statements(refusal: BaseException) -> bool:

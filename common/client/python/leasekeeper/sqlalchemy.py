@@ -19,6 +19,7 @@ from sqlalchemy.engine import Engine
 from ._client import Client
 from ._protocol import Error
 from ._rotation import Credentials, Rotation, Session, awaitable, call_on_loop, rotations, run_blocking, try_statement
+from ._sql_errors import fails_only_statements
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine
@@ -28,6 +29,7 @@ __all__ = ["manage"]
 log = logging.getLogger("leasekeeper")
 
 _AWAIT = "await_" if hasattr(util, "await_") else "await_only"  # SQLAlchemy 2.1 renamed it.
+_CLOSE_TIMEOUT = 2.0  # Seconds.
 
 
 def manage(engine: Engine | AsyncEngine, name: str, client: Client | None = None) -> None:
@@ -42,7 +44,7 @@ def manage(engine: Engine | AsyncEngine, name: str, client: Client | None = None
         raise Error("this engine is already managed; call manage() once for each engine")
     _check_private_members(sync_engine)
     url = sync_engine.url
-    if url.username or url.password or url.query.keys() & {"user", "password", "passwd"}:
+    if url.username or url.password or set(url.query) & {"user", "password", "passwd"}:
         log.warning("the engine logs in with secret %s; remove the user and password from its URL", name)
     rotation = _EngineRotation(sync_engine, name, client)
     rotation.prepare()
@@ -159,7 +161,7 @@ class _EngineRotation(Rotation):
                     session.is_open = False
 
     def on_error(self, error: BaseException, connection: Any) -> None:
-        if connection is not None:
+        if connection is not None or fails_only_statements(error):  # The latter can occur while a connection is being set up.
             self.on_statement_error(error)
 
     def retire(self, sessions: list[Any]) -> None:
@@ -200,6 +202,9 @@ class _EngineRotation(Rotation):
             try:
                 while idle:
                     if is_retired(idle[-1]):
+                        if self.dialect.driver == "asyncpg":  # Its close() waits for the server, unless an earlier one was cancelled.
+                            with contextlib.suppress(asyncio.TimeoutError):
+                                getattr(util, _AWAIT)(asyncio.wait_for(util.greenlet_spawn(idle[-1].close), _CLOSE_TIMEOUT))
                         idle[-1].close()
                         idle[-1].info.pop(self, None)  # There is no close event for a connection whose setup failed.
                     queue_pool._return_conn(idle.pop())

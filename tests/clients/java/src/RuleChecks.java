@@ -134,6 +134,8 @@ public final class RuleChecks {
         expect(Failure.REFUSED, classify(new SQLException("FATAL: no such user", "08P01")));
         expect(Failure.SERVER_FULL, classify(new SQLException("User 'alice' has exceeded a resource", "42000", 1226)));
         expect(Failure.SUSPECT, classify(new SQLException("Rolle alice existiert nicht")));
+        expect(Failure.SUSPECT, classify(new SQLException("Giving up", "08001", new Exception("Access denied for user 'alice'"))));
+        expect(Failure.OTHER, classify(new SQLException("Giving up", "08001", new Exception("unknown host alice-db"))));
         expect(Failure.OTHER, classify(new SQLException("Connection refused", "08001")));
     }
 

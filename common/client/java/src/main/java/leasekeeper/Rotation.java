@@ -27,8 +27,9 @@ import org.slf4j.LoggerFactory;
  * Moves a pool from one version of a secret to the next: test the version with a login, use it for new connections, evict the
  * old connections, keep their version alive, and acknowledge when the last one has closed. Queries do not pass through this class.
  *
- * <p>One thread follows the agent's stream, one tests versions, and one evicts connections and reports to the agent, so that a
- * hanging login delays no report. All mutable state is guarded by this object's lock, which is never held during I/O.
+ * <p>One thread follows the agent's stream, one tests versions, one finds closed connections, and one evicts connections and reports
+ * to the agent, so that a driver that blocks delays no report.
+ * All mutable state is guarded by this object's lock, which is never held during I/O.
  */
 final class Rotation {
     private static final Logger LOG = LoggerFactory.getLogger(Leasekeeper.class);
@@ -89,6 +90,7 @@ final class Rotation {
     void start() {
         Thread watcher = startThread("watch", this::watch, () -> { });
         startThread("test", this::test, ConsumerIds::forgetClosedPools);
+        startThread("sweep", this::forgetClosedSessions, () -> { });
         startThread("rotate", this::maintain, watcher::interrupt);
     }
 
@@ -349,7 +351,9 @@ final class Rotation {
             onStart.accept(control);
             onStart = null;
         }
-        forgetClosedSessions();
+        synchronized (this) {
+            changed = false;
+        }
         if (control != null && takeEviction()) {
             control.softEvictConnections(); // Closes idle connections now, and the others when they return.
         }
@@ -369,15 +373,18 @@ final class Rotation {
         }
     }
 
-    private void forgetClosedSessions() {
+    /** With several hosts in its URL, Connector/J's isClosed() waits for the connection's running statement. */
+    private void forgetClosedSessions() throws InterruptedException {
         List<Session> closed;
         synchronized (this) {
-            changed = false;
+            wait(oldSessions().isEmpty() ? RETRY_MS : POLL_MS);
             closed = new ArrayList<>(sessions);
         }
         closed.removeIf(session -> !session.isClosed());
         synchronized (this) {
-            sessions.removeAll(closed);
+            if (sessions.removeAll(closed)) {
+                signal();
+            }
         }
     }
 

@@ -44,13 +44,16 @@ final class SqlErrors {
 
     /** Classifies a failed login. Drivers wrap the server's error if it occurs in their own first statements. */
     static Failure classify(SQLException e, Credentials credentials) {
+        boolean namesUser = String.valueOf(e.getMessage()).contains(credentials.username());
         for (Throwable cause = e; cause != null; cause = cause.getCause()) {
             Failure failure = cause instanceof SQLException error ? classify(error) : Failure.OTHER;
             if (failure != Failure.OTHER) {
                 return failure;
             }
+            // With autoReconnect, Connector/J has the server's message only in a cause that is no SQLException.
+            namesUser |= String.valueOf(cause.getMessage()).contains("'" + credentials.username() + "'");
         }
-        return String.valueOf(e.getMessage()).contains(credentials.username()) ? Failure.SUSPECT : Failure.OTHER;
+        return namesUser ? Failure.SUSPECT : Failure.OTHER;
     }
 
     private static Failure classify(SQLException e) {
