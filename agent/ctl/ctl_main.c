@@ -42,6 +42,8 @@ static const char usage[] =
         "    -on-change WHAT         restart (default), signal:NAME or ignore\n"
         "    -keep                   keep the secrets valid until PROGRAM exits, within their keep_limit;\n"
         "                            -on-change then defaults to ignore\n"
+        "    -start-timeout DURATION\n"
+        "                            exit with 1 if the secrets do not arrive in time (default: no limit)\n"
         "    -restart-delay DURATION\n"
         "                            how long changes are collected (default 2s); use 0 for a static role\n"
         "    -restart-signal NAME    the signal that stops PROGRAM for a restart (default TERM)\n"

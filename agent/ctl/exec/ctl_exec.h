@@ -50,6 +50,7 @@ struct exec_options {
         enum exec_on_change on_change;
         int signo; /* with EXEC_SIGNAL */
         int restart_signo;
+        uint64_t start_timeout_usec; /* 0: none */
         uint64_t restart_delay_usec;
         uint64_t kill_after_usec;
         bool is_pristine;

@@ -22,6 +22,7 @@ enum {
         ENV_ALL,
         PRISTINE,
         KEEP,
+        START_TIMEOUT,
         NO_KILL_GROUP,
         RESTART_SIGNAL,
         RESTART_DELAY,
@@ -39,6 +40,7 @@ static const struct option options[] = {
         {"env-all", required_argument, NULL, ENV_ALL},
         {"pristine", no_argument, NULL, PRISTINE},
         {"keep", no_argument, NULL, KEEP},
+        {"start-timeout", required_argument, NULL, START_TIMEOUT},
         {"no-kill-group", no_argument, NULL, NO_KILL_GROUP},
         {"restart-signal", required_argument, NULL, RESTART_SIGNAL},
         {"restart-delay", required_argument, NULL, RESTART_DELAY},
@@ -251,6 +253,11 @@ static int read_value(struct exec_options *o, int which, const char *value, char
         case KILL_AFTER:
                 if (parse_duration(value, &o->kill_after_usec) < 0)
                         return refuse(ret_error, mem_printf("-kill-after takes a duration such as 30s, not %s", value));
+                return 0;
+        case START_TIMEOUT:
+                if (parse_duration(value, &o->start_timeout_usec) < 0 || o->start_timeout_usec == 0)
+                        return refuse(ret_error,
+                                      mem_printf("-start-timeout takes a duration above 0, such as 5m, not %s", value));
                 return 0;
         case RESTART_DELAY:
                 if (parse_duration(value, &o->restart_delay_usec) < 0)

@@ -37,6 +37,7 @@ struct supervisor {
         int code;             /* ours, once everything has exited */
         uint64_t report_usec; /* when exec_watch_report() is due */
         uint64_t flush_usec;
+        uint64_t start_usec; /* when -start-timeout expires */
 };
 
 static uint64_t earlier(uint64_t a, uint64_t b)
@@ -314,6 +315,11 @@ static bool waits_for_secrets(const struct supervisor *s)
         return is_idle(s) && !s->is_stopping;
 }
 
+static uint64_t start_deadline_usec(const struct supervisor *s)
+{
+        return s->has_started || s->is_stopping || s->options->start_timeout_usec == 0 ? USEC_NEVER : s->start_usec;
+}
+
 static void do_what_is_due(struct supervisor *s)
 {
         struct exec_watch *watch = s->context->watch;
@@ -329,6 +335,8 @@ static void do_what_is_due(struct supervisor *s)
                 step = exec_switch_next(&s->plan, &facts, now);
                 take_step(s, step, now);
         } while (step != EXEC_WAIT);
+        if (now >= start_deadline_usec(s))
+                fail(s, ctl_fail("the secrets did not arrive within -start-timeout; %s was not started", s->program));
         settle_probes(s);
         s->report_usec = exec_watch_report(watch, (s->plan.failures > 0 || s->plan.is_late) && !s->is_stopping);
         if (exec_switch_needs_holds(&s->plan, s->is_stopping))
@@ -396,7 +404,8 @@ static void take_signals(struct supervisor *s)
 
 static uint64_t due_usec(const struct supervisor *s)
 {
-        uint64_t due = waits_for_secrets(s) ? exec_watch_due_usec(s->context->watch) : s->plan.due_usec;
+        uint64_t due = waits_for_secrets(s) ? earlier(exec_watch_due_usec(s->context->watch), start_deadline_usec(s))
+                                            : s->plan.due_usec;
 
         due = earlier(due, earlier(exec_child_due_usec(&s->active.child), exec_child_due_usec(&s->spare.child)));
         due = earlier(due, exec_relay_due_usec(s->relay));
@@ -457,6 +466,7 @@ int exec_supervise(struct exec_context *context)
                                .passed = o->relays ? &none : &context->sockets,
                                .ports_len = relayed->len,
                                .plan = exec_switch_init(mode_of(o), o->kill_after_usec),
+                               .start_usec = clock_boottime_usec() + o->start_timeout_usec,
                                .report_usec = USEC_NEVER,
                                .flush_usec = USEC_NEVER};
         int err = exec_relay_open(relayed, &s.relay);

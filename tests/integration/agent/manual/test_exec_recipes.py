@@ -155,4 +155,4 @@ def test_cron_job_runs_once_and_does_not_wait_forever(stand, home):
         (home / user).touch()
         assert job.popen.wait(60) == 0 and stand.table() == [user] and "draining" not in job.log_text()
     assert agent.stop() == 0
-    assert run(stand, script.replace("timeout 1h", "timeout 1")).returncode == 124
+    assert run(stand, script.replace("timeout 5m", "timeout 1s")).returncode == 1
