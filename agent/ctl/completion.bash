@@ -13,6 +13,7 @@ _leasekeeper_files() {
 
 _leasekeeper() {
         local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} command='' words='' i
+        local commands='status health explain get watch exec rotate reload relogin help version'
         local -a socket=()
 
         COMPREPLY=()
@@ -23,13 +24,14 @@ _leasekeeper() {
                         ((i++))
                         socket=(-socket "${COMP_WORDS[i]}")
                         ;;
+                --) break ;;
                 -*) ;;
-                *) command=${COMP_WORDS[i]} && break ;;
+                *) command=${command:-${COMP_WORDS[i]}} ;;
                 esac
         done
         [ "$cur" != = ] || cur=''
         case $command:$prev in
-        :-socket | :--socket | :=) _leasekeeper_files "$cur" && return ;;
+        *:-socket | *:--socket | :=) _leasekeeper_files "$cur" && return ;;
         explain:-user | explain:--user) words=$(compgen -u) ;;
         explain:-pid | explain:--pid) words=$(cd /proc && printf '%s\n' [0-9]*) ;;
         exec:-env-all | exec:--env-all) words=$(_leasekeeper_secrets "${socket[@]}") ;;
@@ -39,8 +41,9 @@ _leasekeeper() {
         exec:-relay | exec:--relay | exec:-overlap | exec:--overlap | exec:-start-timeout | exec:--start-timeout) return ;;
         exec:-restart-signal | exec:--restart-signal) words='TERM INT QUIT WINCH HUP USR1 USR2' ;;
         exec:--) words=$(compgen -c -- "$cur") ;;
-        :*) words='status explain get watch rotate reload relogin health exec -socket --help --version' ;;
-        status:*) words='-json' ;;
+        :*) words="$commands -socket --help --version" ;;
+        help:help) words=$commands ;;
+        status:*) words="-json $(_leasekeeper_secrets "${socket[@]}")" ;;
         relogin:*) words='-force' ;;
         explain:*) words="-user -pid $(_leasekeeper_secrets "${socket[@]}")" ;;
         get:get | watch:*) words=$(_leasekeeper_secrets "${socket[@]}") ;;

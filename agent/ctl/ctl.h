@@ -9,7 +9,7 @@
 #include "common/json/json.h"
 
 struct buf;
-struct option;
+struct json_text;
 struct secret;
 
 #define CTL_DONE   0
@@ -40,6 +40,7 @@ int ctl_stream(const char *socket, const char *path, ctl_event_fn fn, void *arg,
 /* Names and errors can derive from secrets, so control characters are escaped as in the agent's log: \n, \x1b. */
 char *ctl_escape(const char *text);                                         /* new */
 void ctl_print(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* one escaped line on stdout; adds the newline */
+void ctl_print_wrapped(const char *label, int indent, const char *text);    /* the same, broken at spaces to fit 80 columns */
 void ctl_note(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* on stderr */
 int ctl_fail(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* says it on stderr. Return: CTL_FAILED */
 int ctl_unreachable(const char *socket, int err);                         /* the same for what ctl_call() returned */
@@ -49,16 +50,28 @@ int ctl_write(const void *bytes, size_t len); /* to stdout, past stdio, which do
 int ctl_write_json(const char *json, size_t len);  /* the same; DEL and C1 controls become \u escapes, so the value is unchanged */
 int ctl_write_lines(const char *text, size_t len); /* the same; control characters other than newline and tab are escaped */
 
+/* --- ctl_read.c --- */
+char *ctl_field_names(const struct json_text *data); /* new: "password, username" */
+
 /* --- ctl_find.c --- */
 /* Return: new: the default socket, or else the operators' socket of the only agent; NULL after printing why there is none. */
 char *ctl_find_agent(void);
 
 /* --- ctl_options.c --- */
+struct ctl_option { /* An entry without a name ends a list. */
+        const char *name;
+        const char *value; /* its placeholder in the help; NULL if the option takes none */
+        int id;
+        const char *help;
+};
+
+extern const struct ctl_option ctl_exec_options[];
+
 /*
- * If the NULL-terminated *args begins with one of the options, advances *args and returns the option's val. Otherwise returns 0, or
- * -EINVAL if the option's value is missing. ret_value may be NULL.
+ * If the NULL-terminated *args begins with one of the options, advances *args and returns the option's id. Otherwise returns 0, or
+ * -EINVAL if the option's value is missing. options and ret_value may be NULL.
  */
-int ctl_take_option(char *const **args, const struct option *options, const char **ret_value);
+int ctl_take_option(char *const **args, const struct ctl_option *options, const char **ret_value);
 
 /* --- ctl_when.c --- */
 void ctl_add_duration(struct buf *b, uint64_t usec);       /* two units say enough: "1 h 5 min" */
@@ -76,7 +89,7 @@ int ctl_health(const char *socket);
 int ctl_reload(const char *socket);
 int ctl_relogin(const char *socket, bool is_forced);
 int ctl_rotate(const char *socket, const char *name, bool wait); /* name NULL: all */
-int ctl_status(const char *socket, bool as_json);
+int ctl_status(const char *socket, bool as_json, char *const *names); /* names: NULL-terminated; NULL: all */
 int ctl_explain(const char *socket, const char *user, const char *pid, const char *name); /* each may be NULL; not both user and pid */
 int ctl_exec(const char *socket, char *const *args); /* what follows the word exec, NULL-terminated */
 

@@ -2,27 +2,29 @@
 #include "agent/ctl/ctl.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <string.h>
 
-int ctl_take_option(char *const **args, const struct option *options, const char **ret_value)
+/* Abbreviations are not accepted, because a new option could make them ambiguous. */
+int ctl_take_option(char *const **args, const struct ctl_option *options, const char **ret_value)
 {
-        static char program[] = "leasekeeper";
-        char *const argv[] = {program, (*args)[0], (*args)[0] ? (*args)[1] : NULL, NULL};
-        int option, index = -1;
+        const char *name = **args;
+        size_t len;
 
-        if (!argv[1])
+        if (!name || *name != '-')
                 return 0;
-        optind = 0; /* Start a new scan. */
-        option = getopt_long_only(argv[2] ? 3 : 2, argv, "+:", options, &index);
-        if (option == ':')
-                return -EINVAL;
-        /* Abbreviations are not accepted, because a new option could make them ambiguous. */
-        if (option == -1 || option == '?' ||
-            strlen(options[index].name) != strcspn(argv[1] + strspn(argv[1], "-"), "="))
-                return 0;
-        *args += optind - 1;
-        if (ret_value)
-                *ret_value = optarg;
-        return option;
+        name += name[1] == '-' ? 2 : 1;
+        len = strcspn(name, "=");
+        for (const struct ctl_option *o = options; o && o->name; o++) {
+                bool takes_next = o->value && !name[len];
+
+                if (strncmp(o->name, name, len) != 0 || o->name[len] || (name[len] && !o->value))
+                        continue;
+                if (takes_next && !(*args)[1])
+                        return -EINVAL;
+                if (ret_value && o->value)
+                        *ret_value = takes_next ? (*args)[1] : name + len + 1;
+                *args += 1 + takes_next;
+                return o->id;
+        }
+        return 0;
 }

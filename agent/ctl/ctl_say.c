@@ -14,6 +14,7 @@
 #include "common/utf8.h"
 
 #define ESCAPE_LEN 8
+#define LINE_WIDTH 80
 
 /* Return the length of the leading text that is valid UTF-8 and has no control characters except those in `allowed`. */
 static size_t harmless_len(const char *text, size_t len, const char *allowed)
@@ -75,6 +76,21 @@ void ctl_print(const char *fmt, ...)
         va_start(args, fmt);
         print_line(stdout, "", fmt, args);
         va_end(args);
+}
+
+/* A word is never broken, so that a path or an address can be copied. */
+void ctl_print_wrapped(const char *label, int indent, const char *text)
+{
+        do {
+                size_t len = strcspn(text, " ");
+
+                for (size_t i = len; text[i] && ++i + (size_t)indent <= LINE_WIDTH;)
+                        if (text[i] == ' ' || !text[i])
+                                len = i;
+                ctl_print("%-*s%.*s", indent, label, (int)len, text);
+                text += len + strspn(text + len, " ");
+                label = "";
+        } while (*text);
 }
 
 /**

@@ -181,14 +181,34 @@ static void print_status(const json_t *status)
         print_troubles(status);
 }
 
+/* Keep only the named secrets. Health and the warnings still describe the whole agent. Return: exit code. */
+static int select_secrets(json_t *status, char *const *names)
+{
+        json_t *selected = json_array(), *secret;
+        int code = CTL_DONE;
+
+        for (; *names; names++) {
+                size_t i, len = json_array_size(selected);
+
+                json_array_foreach (json_object_get(status, "secrets"), i, secret)
+                        if (strcmp(or_dash(json_str(secret, "name")), *names) == 0)
+                                json_array_append(selected, secret);
+                if (json_array_size(selected) == len)
+                        code = ctl_fail("%s: no such secret; \"leasekeeper status\" lists them", *names);
+        }
+        json_object_set_new(status, "secrets", selected);
+        return code;
+}
+
 /**
- * ctl_status() - leasekeeper status [-json]
+ * ctl_status() - leasekeeper status [-json | NAME...]
  * @socket:  the agent's
  * @as_json: the agent's answer as it is
+ * @names:   the secrets to show; NULL: all
  *
  * Return: exit code.
  */
-int ctl_status(const char *socket, bool as_json)
+int ctl_status(const char *socket, bool as_json, char *const *names)
 {
         struct ctl_reply r;
         int err = ctl_call(socket, "GET", "/agent/v1/status", &r), code = CTL_DONE;
@@ -206,10 +226,12 @@ int ctl_status(const char *socket, bool as_json)
         } else {
                 cleanup_json json_t *status = json_read(secret_bytes(r.body), secret_len(r.body), error, sizeof(error));
 
-                if (status)
-                        print_status(status);
-                else
+                if (!status)
                         code = ctl_fail("the agent's response is not valid JSON: %s", error);
+                else if (names)
+                        code = select_secrets(status, names);
+                if (code == CTL_DONE)
+                        print_status(status);
         }
         ctl_reply_done(&r);
         return code;

@@ -134,9 +134,12 @@ static int add_want(struct secret *block, const struct exec_want *want, struct j
         int err = 0;
 
         if (want->field) {
+                cleanup_free char *known = NULL;
+
                 if (json_text_find(object, want->field, &value))
                         return add_variable(block, want->variable, value, ret_error);
-                *ret_error = mem_printf("there is no field %s", want->field);
+                known = ctl_field_names(&object);
+                *ret_error = mem_printf("there is no field %s (it has: %s)", want->field, *known ? known : "none");
                 return -EINVAL;
         }
         while (err == 0 && json_text_next(object, &pos, &key, &value)) {

@@ -2,7 +2,6 @@
 #include "agent/ctl/exec/ctl_exec.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <string.h>
 
 #include "agent/ctl/ctl.h"
@@ -33,31 +32,30 @@ enum {
         OVERLAP
 };
 
-static const struct option options[] = {
-        {"on-change", required_argument, NULL, ON_CHANGE},
-        {"kill-after", required_argument, NULL, KILL_AFTER},
-        {"env", required_argument, NULL, ENV},
-        {"env-all", required_argument, NULL, ENV_ALL},
-        {"pristine", no_argument, NULL, PRISTINE},
-        {"keep", no_argument, NULL, KEEP},
-        {"start-timeout", required_argument, NULL, START_TIMEOUT},
-        {"no-kill-group", no_argument, NULL, NO_KILL_GROUP},
-        {"restart-signal", required_argument, NULL, RESTART_SIGNAL},
-        {"restart-delay", required_argument, NULL, RESTART_DELAY},
-        {"listen", required_argument, NULL, LISTEN},
-        {"pass-sockets", no_argument, NULL, PASS_SOCKETS},
-        {"env-format", required_argument, NULL, ENV_FORMAT},
-        {"relay", required_argument, NULL, RELAY},
-        {"overlap", required_argument, NULL, OVERLAP},
+const struct ctl_option ctl_exec_options[] = {
+        {"env", "NAME=SECRET.FIELD", ENV, "set the variable NAME to that field; repeatable"},
+        {"env-all", "SECRET", ENV_ALL, "set one variable per field, named in upper case; repeatable"},
+        {"env-format", "NAME=TEXT", ENV_FORMAT,
+         "set NAME to TEXT, with each {SECRET.FIELD:url} percent-encoded and each {SECRET.FIELD:raw} as it is; "
+         "repeatable"},
+        {"pristine", NULL, PRISTINE, "do not inherit any other environment variables"},
+        {"listen", "IP:PORT", LISTEN, "keep this socket open across restarts, and pass it to PROGRAM; repeatable"},
+        {"pass-sockets", NULL, PASS_SOCKETS, "pass a systemd socket unit's sockets to PROGRAM"},
+        {"relay", "NAME=IP:PORT", RELAY, "relay this port to a loopback port that PROGRAM gets in NAME; repeatable"},
+        {"overlap", "CHECK", OVERLAP,
+         "with -relay, stop the old process only when a new one passes CHECK: /PATH or HOST/PATH responds with 2xx, or "
+         "port"},
+        {"on-change", "ACTION", ON_CHANGE, "restart (default), signal:NAME or ignore"},
+        {"keep", NULL, KEEP,
+         "keep the secrets valid until PROGRAM exits, within their keep_limit; -on-change then defaults to ignore"},
+        {"start-timeout", "DURATION", START_TIMEOUT, "exit with 1 if the secrets do not arrive in time"},
+        {"restart-delay", "DURATION", RESTART_DELAY,
+         "how long changes are collected (default 2s); use 0 for a static role"},
+        {"restart-signal", "NAME", RESTART_SIGNAL, "the signal that stops PROGRAM (default TERM)"},
+        {"kill-after", "DURATION", KILL_AFTER, "time between that signal and SIGKILL (default 30s)"},
+        {"no-kill-group", NULL, NO_KILL_GROUP, "do not stop or wait for the rest of PROGRAM's process group"},
         {0},
 };
-
-static bool is_socket_option(const char *word)
-{
-        const char *name = word + strspn(word, "-");
-
-        return name > word && (strcmp(name, "socket") == 0 || strncmp(name, "socket=", 7) == 0);
-}
 
 static int refuse(char **ret_error, char *error)
 {
@@ -292,12 +290,10 @@ int exec_options_read(char *const *args, struct exec_options *ret, char **ret_er
                 .kill_after_usec = KILL_AFTER_USEC, .restart_signo = SIGTERM, .restart_delay_usec = RESTART_DELAY_USEC};
         while (*args && strcmp(*args, "--") != 0) {
                 const char *value = NULL;
-                int option = ctl_take_option(&args, options, &value);
+                int option = ctl_take_option(&args, ctl_exec_options, &value);
 
                 if (option < 0)
                         return refuse(ret_error, mem_printf("%s requires a value", *args));
-                if (option == 0 && is_socket_option(*args))
-                        return refuse(ret_error, mem_strdup("put -socket PATH before exec"));
                 if (option == 0)
                         return refuse(ret_error, mem_printf("exec has no option %s; put -- before the program", *args));
                 if (read_value(ret, option, value, ret_error) < 0)

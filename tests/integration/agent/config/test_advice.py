@@ -93,8 +93,8 @@ def test_413_names_max_body_bytes_only_where_it_applies(scene, is_user):
             assert response.startswith("HTTP/1.1 413") and f'["the request\'s body is too large{end}"]' in response
 
 
-@pytest.mark.parametrize(("option", "advice"), [("-socket", "put -socket PATH before exec"),
-                                                ("--socket=a", "put -socket PATH before exec"),
+@pytest.mark.parametrize(("option", "advice"), [("-socket", "is given twice"),
+                                                ("--socket=a", "is given twice"),
                                                 ("-sockets", "exec has no option -sockets")])
 def test_socket_option_after_exec(tmp_path, option, advice):
     result = run(CLIENT, "-socket", tmp_path / "s", "exec", option, "--", "true")

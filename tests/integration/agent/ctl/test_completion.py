@@ -22,8 +22,8 @@ def complete(*words):
     return set(run.stdout.split("\n")) - {""}
 
 
-def help_of(program):
-    return subprocess.run([os.path.join(bin_dir(), program), "--help"], capture_output=True, text=True, check=True).stdout
+def help_of(program, *words):
+    return subprocess.run([os.path.join(bin_dir(), program), *words, "--help"], capture_output=True, text=True, check=True).stdout
 
 
 def test_each_command_and_its_options():
@@ -41,6 +41,17 @@ def test_each_command_and_its_options():
     for command, options in commands.items():
         offered = complete("leasekeeper", "-socket", "/no/such", command, "-")
         assert offered - {"--"} == options - {"--"}, command
+
+
+def test_help_has_the_synopses_of_the_manual_and_fits_80_columns():
+    with open(os.path.join(TOP, "docs", "CLI.md"), encoding="utf-8") as page:
+        manual = page.read()
+    texts = [help_of("leasekeeper", command) for command in complete("leasekeeper", "help", "")]
+    assert {text.splitlines()[0].removeprefix("usage: leasekeeper ") for text in texts} == set(
+        re.findall(r"^- \*\*`([a-z][^`]*)`", manual, re.M))
+    assert set(re.findall(r"^  (-\S+(?: \S+)?)", help_of("leasekeeper", "exec"), re.M)) == set(
+        re.findall(r"^- \*\*`(-[a-z][^`]*)`", manual, re.M))
+    assert max(len(line) for text in [*texts, help_of("leasekeeper")] for line in text.splitlines()) <= 80
 
 
 def test_the_options_of_the_daemon():

@@ -185,7 +185,7 @@ def test_who_is_no_operator_gets_nothing_done(stand, agent):
 
 
 def test_exit_codes_of_wrong_use_and_of_an_agent_that_is_not_there(stand, agent):
-    for words in ([], ["no-such-command"], ["get"], ["watch"], ["status", "db"], ["rotate", "-now"], ["reload", "db"],
+    for words in ([], ["no-such-command"], ["get"], ["watch"], ["status", "-json", "db"], ["rotate", "-now"], ["reload", "db"],
                   ["-socket", "/" + "a" * 107, "status"]):
         wrong = operator(agent, *words)
         assert wrong.returncode == 2, words

@@ -51,13 +51,13 @@ static int reload(struct world *w, const char *arg)
 static int status_table(struct world *w, const char *arg)
 {
         (void)arg;
-        return ctl_status(w->path, false);
+        return ctl_status(w->path, false, NULL);
 }
 
 static int status_json(struct world *w, const char *arg)
 {
         (void)arg;
-        return ctl_status(w->path, true);
+        return ctl_status(w->path, true, NULL);
 }
 
 static int watch(struct world *w, const char *arg)
@@ -109,7 +109,7 @@ static int into_a_full_disk(struct world *w, const char *command)
         int full = open("/dev/full", O_WRONLY | O_CLOEXEC);
 
         dup2(full, STDOUT_FILENO);
-        return strcmp(command, "status") == 0 ? ctl_status(w->path, true)
+        return strcmp(command, "status") == 0 ? ctl_status(w->path, true, NULL)
                : strcmp(command, "watch") == 0
                        ? watch(w, "db")
                        : ctl_get(w->path, "db", strcmp(command, "field") == 0 ? "password" : NULL);

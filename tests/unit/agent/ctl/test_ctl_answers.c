@@ -21,7 +21,7 @@
 static int status(struct world *w, const char *socket)
 {
         (void)w;
-        return ctl_status(socket, false);
+        return ctl_status(socket, false, NULL);
 }
 
 static int explain(struct world *w, const char *socket)

@@ -164,7 +164,7 @@ static void what_does_not_fit_an_environment_is_refused(void **state)
         take(env, "a", "{\"x\":\"1\\u00002\"}",
              "the value of X contains a NUL character, which an environment variable cannot hold");
         take(env, "a", "{\"x-y\":\"1\",\"x_y\":\"2\"}", "the variable X_Y would be set twice");
-        take(env, "b", "{\"y\":\"1\"}", "there is no field x");
+        take(env, "b", "{\"y\":\"1\"}", "there is no field x (it has: y)");
         assert_false(exec_env_has_news(env));
         take(env, "a", "{\"x\":\"two\\nlines\"}", NULL);
         take(env, "b", "{\"x\":\"1\"}", NULL);
@@ -345,7 +345,7 @@ static void format_keeps_its_value_while_a_version_is_unusable(void **state)
 
         (void)state;
         take(env, "a", "{\"p\":\"1\"}", NULL);
-        take(env, "a", "{}", "there is no field p");
+        take(env, "a", "{}", "there is no field p (it has: none)");
         take(env, "a", "{\"p\":\"\\u0000\"}",
              "the value of U contains a NUL character, which an environment variable cannot hold");
         take(env, "b", "{\"u\":\"2\"}", "the variable U would also be set by b");
@@ -691,8 +691,10 @@ static void without_its_right_or_its_field_nothing_is_started(void **state)
                     "-env-all", "db", "-env-all", "other", "--", "echo", "x");
         assert_exec(w, CTL_FAILED, "", "leasekeeper: none: permission denied; the program was not started\n", "-env",
                     "A=none.x", "--", "echo", "x");
-        assert_exec(w, CTL_FAILED, "", "leasekeeper: db: there is no field port; the program was not started\n", "-env",
-                    "A=db.port", "--", "echo", "x");
+        assert_exec(
+                w, CTL_FAILED, "",
+                "leasekeeper: db: there is no field port (it has: username, password); the program was not started\n",
+                "-env", "A=db.port", "--", "echo", "x");
         assert_exec(w, CTL_MISUSE, "",
                     "leasekeeper: exec requires at least one -env, -env-all or -env-format; see leasekeeper --help\n",
                     "--", "echo", "x");
