@@ -90,6 +90,7 @@ int ctl_reload(const char *socket);
 int ctl_relogin(const char *socket, bool is_forced);
 int ctl_rotate(const char *socket, const char *name, bool wait); /* name NULL: all */
 int ctl_status(const char *socket, bool as_json, char *const *names); /* names: NULL-terminated; NULL: all */
+void ctl_status_screen(const json_t *status);
 int ctl_explain(const char *socket, const char *user, const char *pid, const char *name); /* each may be NULL; not both user and pid */
 int ctl_exec(const char *socket, char *const *args); /* what follows the word exec, NULL-terminated */
 

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/buf.h"
 #include "common/clock.h"
@@ -230,7 +231,9 @@ int ctl_status(const char *socket, bool as_json, char *const *names)
                         code = ctl_fail("the agent's response is not valid JSON: %s", error);
                 else if (names)
                         code = select_secrets(status, names);
-                if (code == CTL_DONE)
+                if (code == CTL_DONE && isatty(STDOUT_FILENO))
+                        ctl_status_screen(status);
+                else if (code == CTL_DONE)
                         print_status(status);
         }
         ctl_reply_done(&r);
