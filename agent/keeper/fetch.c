@@ -385,6 +385,20 @@ static char *explain_scan(const struct fetch *f, const struct fetch_secret *s, c
         return mem_printf("%s; the token's policy needs path \"%s\" { capabilities = [\"read\"] }", error, rule);
 }
 
+/* Vault names the role's key size only once the algorithm is right. */
+static const char *demanded_key_type(const char *error)
+{
+        static const char *const demands[KEY_TYPES] = {
+                [KEY_EC_P256] = "keys of type ec",    [KEY_EC_P384] = "of a 384-bit key",
+                [KEY_RSA_2048] = "keys of type rsa",  [KEY_RSA_3072] = "of a 3072-bit key",
+                [KEY_RSA_4096] = "of a 4096-bit key", [KEY_ED25519] = "keys of type ed25519"};
+
+        for (size_t i = 0; i < KEY_TYPES; i++)
+                if (strstr(error, demands[i]))
+                        return key_type_texts[i];
+        return "a type and size that the role accepts";
+}
+
 /* Return: new: the error, with the path or the setting that probably causes it. */
 static char *explain(const struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply)
 {
@@ -394,10 +408,8 @@ static char *explain(const struct fetch *f, const struct fetch_secret *s, const 
                 return f->bundle ? explain_scan(f, s, reply) : explain_path(f, s, reply);
         if (spec && spec->certificate && reply->outcome == VAULT_REFUSED &&
             (strstr(reply->error, "requires keys of type") || strstr(reply->error, "-bit key")))
-                return mem_printf(
-                        "%s; key_type is \"%s\": set key_type in the certificate block to a type and size that the "
-                        "role accepts",
-                        reply->error, key_type_texts[spec->certificate->key_type]);
+                return mem_printf("%s; key_type is \"%s\": set key_type in the certificate block to %s", reply->error,
+                                  key_type_texts[spec->certificate->key_type], demanded_key_type(reply->error));
         return fetch_redact(f, s->auth, reply->error);
 }
 
