@@ -229,8 +229,9 @@ def test_dropped_user_is_traced_to_its_host_and_reader(stand):
     output_of(stand, "leasekeeper rotate db")
     wait_until("the user to be dropped", lambda: user not in stand.users())
 
-    script, log = code("given database user", "hash="), {"/var/log/vault/audit.log": stand.bao.audit_log}
-    issued_at, address = json.loads(output_of(stand, f"DB_USER={user}\n{script}", **log))
+    script, log = code("given database user", "grep "), {"/var/log/vault/audit.log": stand.bao.audit_log}
+    hashed = code("given database user", "vault write").replace("USER", user)
+    issued_at, address, _ = json.loads(output_of(stand, f"DB_USER=$({hashed})\n{script}", **log))
     assert address == "127.0.0.1" and began <= audit_time({"time": issued_at}) <= ready
     assert not run(stand, f"DB_USER={user}x\n{script}", **log).stdout
     assert f"db: version {version} " in agent.log() and user not in agent.log()
