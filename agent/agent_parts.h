@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include "agent/agent.h"
+#include "common/expiry.h"
 #include "common/clock.h"
 #include "common/json/json.h"
 
@@ -25,6 +26,16 @@ struct agent_saving { /* agent_save.c */
         struct loop_timer *restore_timer; /* Delays the restoration of a deleted state. */
         int error;    /* -errno while something is only in memory */
         bool is_lost; /* the directory is new, and everything is to be saved again */
+};
+
+enum expiry_kind { EXPIRY_ISSUER, EXPIRY_VAULT_TLS, EXPIRY_KINDS };
+
+struct agent_expiry { /* agent_expiry.c; the times are wall clock times */
+        struct loop_timer *timer;
+        uint64_t logged_usec[EXPIRY_KINDS];
+        struct expiry tls;
+        uint64_t seen_usec, hold_usec; /* When a connection last showed tls, and until when a later date is ignored. */
+        uint64_t connect_usec;         /* When to connect only to see Vault's certificate. */
 };
 
 /* The phase only moves forward, and may skip steps. */
@@ -67,6 +78,7 @@ struct agent {
         bool has_revoked_all;
         struct agent_reload reload;
         struct agent_saving saving;
+        struct agent_expiry expiry;
         struct agent_stop stop;
         int exit_code, program_code; /* of the program of exec, or for which it was ended; 0: it says nothing */
 };
@@ -83,6 +95,14 @@ uint64_t agent_boot_deadline(struct agent *a);
 
 /* --- agent_control.c --- */
 void agent_control_set(struct agent *a); /* answers what comes from below the seam */
+
+/* --- agent_expiry.c --- */
+void agent_expiry_begin(struct agent *a);
+void agent_expiry_check(void *agent);
+void agent_expiry_changed(void *agent); /* A date, or the wall clock, has changed. */
+void agent_expiry_on_tls(const struct expiry *limit, void *agent);
+void agent_expiry_on_reload(struct agent *a);
+void agent_expiry_warn(const struct agent *a, json_t *lines, bool tells_all); /* Without tells_all: only the kinds. */
 
 /* --- agent_revoke.c --- */
 struct revoke_socket *agent_revoke_listen(struct agent *a); /* new; NULL if there is no such socket */

@@ -38,6 +38,8 @@ struct vault_link {
         bool redirects; /* At the last check, the node was a standby that redirects instead of forwarding. */
         void (*on_gate)(bool open, void *arg);
         void *on_gate_arg;
+        void (*on_tls)(const struct expiry *limit, void *arg);
+        void *on_tls_arg;
 
         int64_t skew_usec;
         struct metric *requests, *durations, *skew;
@@ -187,9 +189,18 @@ static void count(struct vault_link *link, enum vault_op op, long status, uint64
         metric_observe(link->durations, (double)took_usec / 1e6);
 }
 
+static void learn_tls(const struct http_client_reply *http, void *arg)
+{
+        const struct vault_link *link = arg;
+
+        if (http->tls && link->on_tls)
+                link->on_tls(http->tls, link->on_tls_arg);
+}
+
 static void read_probe(enum vault_op op, const struct http_client_reply *http, void *link, struct vault_reply *ret)
 {
         count(link, op, http->status, http->took_usec);
+        learn_tls(http, link);
         read_reply(op, http, ret);
 }
 
@@ -511,6 +522,7 @@ static void on_reply(const struct http_client_reply *http, void *arg)
         struct link_call *c = arg;
 
         c->http = NULL;
+        learn_tls(http, c->link);
         if (!c->proxied) {
                 count(c->link, c->request.op, http->status, http->took_usec);
                 learn_skew(c->link, http->date_usec);
@@ -688,6 +700,19 @@ void vault_link_on_gate(struct vault_link *link, void (*fn)(bool open, void *arg
 {
         link->on_gate = fn;
         link->on_gate_arg = arg;
+}
+
+void vault_link_on_tls(struct vault_link *link, void (*fn)(const struct expiry *limit, void *arg), void *arg)
+{
+        link->on_tls = fn;
+        link->on_tls_arg = arg;
+}
+
+void vault_link_connect(struct vault_link *link)
+{
+        static const struct http_client_request request = {.method = "GET", .path = "/v1/sys/health", .is_alone = true};
+
+        (void)vault_nodes_send(link->nodes, &request, &(struct vault_route){0}, learn_tls, link);
 }
 
 struct vault_breaker *vault_link_breaker(const struct vault_link *link)

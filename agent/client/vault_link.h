@@ -74,6 +74,8 @@ struct vault_breaker *vault_link_breaker(const struct vault_link *link); /* borr
 const char *vault_link_error(const struct vault_link *link); /* why it is shut, for people; "" while open */
 int64_t vault_link_skew_usec(
         const struct vault_link *link); /* Vault's clock minus ours, by its Date; 0 while unknown */
+void vault_link_on_tls(struct vault_link *link, void (*fn)(const struct expiry *limit, void *arg), void *arg); /* For each new connection. */
+void vault_link_connect(struct vault_link *link); /* Opens one, without a token. A failure has no effect. */
 
 /* Vault also responds with 403 to a token that has expired or was revoked, and then says so. */
 static inline bool vault_is_policy_denial(const struct vault_reply *reply)

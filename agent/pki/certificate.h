@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "agent/vault/spec.h"
+#include "common/expiry.h"
 #include "common/json/json.h"
 
 struct secret;
@@ -31,6 +32,8 @@ char *certificate_lacks(const char *pem, const struct spec_certificate *asked);
 bool certificate_is_root(const char *pem); /* is it signed with its own key? */
 bool certificate_is_signed_by(const char *pem, const json_t *issuers); /* Did any CA in that array of PEM strings sign it? */
 bool certificate_is_same(const char *pem, const char *other_pem);
+/* pems is an issuer and its chain. Returns the CA that is due first on the path that lasts longest, or all zero. */
+struct expiry certificate_chain_limit(const json_t *pems);
 
 enum certificate_copy {
         COPY_NONE,

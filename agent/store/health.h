@@ -19,6 +19,7 @@ struct health {
         bool tells_all;           /* an operator listens */
         struct policy_view *view; /* else: who it is, borrowed; NULL: nobody that the kernel names */
         json_t *reasons;          /* NULL before the first */
+        json_t *expiring;         /* A borrowed list for the dates that are near, or NULL. */
         unsigned named;
         struct {
                 const char *what;

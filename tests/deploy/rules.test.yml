@@ -365,3 +365,24 @@ tests:
               summary: "tls: the server at 127.0.0.1:443 does not present the current certificate"
               runbook: docs/MONITORING.md#certificatenotconfirmed
       - {alertname: CertificateNotConfirmed, eval_time: 6m, exp_alerts: []}
+
+  # A CA's expiry is near for ten minutes, and then the CA is replaced. Vault's certificate is short-lived.
+  - interval: 1m
+    input_series:
+      - series: 'leasekeeper_dependency_expiry_timestamp_seconds{instance="a",kind="issuer"}'
+        values: '864000x10 86400000x10'
+      - series: 'leasekeeper_dependency_expiring{instance="a",kind="issuer"}'
+        values: '1x10 0x10'
+      - series: 'leasekeeper_dependency_expiry_timestamp_seconds{instance="a",kind="vault_tls"}'
+        values: '7200x20'
+      - series: 'leasekeeper_dependency_expiring{instance="a",kind="vault_tls"}'
+        values: '0x20'
+    alert_rule_test:
+      - alertname: DependencyAboutToExpire
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: issuer}
+            exp_annotations:
+              summary: "a: issuer is valid only until 1970-01-11 00:00:00 +0000 UTC"
+              runbook: docs/MONITORING.md#dependencyabouttoexpire
+      - {alertname: DependencyAboutToExpire, eval_time: 12m, exp_alerts: []}

@@ -13,6 +13,7 @@
 #include "common/http/client/http_client_options.h"
 #include "common/http/client/http_client_pool.h"
 #include "common/http/client/http_client_trust.h"
+#include "common/http/client/http_client_verify.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/parse.h"
@@ -54,6 +55,7 @@ struct http_call {
         struct secret *body;
         struct loop_timer *timer; /* the deadline; at once for a call that could not begin */
         uint64_t start_usec, timeout_usec;
+        struct expiry tls;
         size_t head_len, body_max;
         bool too_long;
         bool (*may_receive)(size_t len, void *arg);
@@ -402,6 +404,7 @@ static void finish(struct http_call *call, int error, const char *detail)
                 reply.content_type = type ? type : "";
                 reply.location = field_of(call, FIELD_LOCATION);
                 reply.kept_header = field_of(call, FIELD_KEPT);
+                reply.tls = call->tls.end_usec > 0 ? &call->tls : NULL;
                 reply.date_usec = answer_date(c, field_of(call, FIELD_DATE));
                 reply.retry_after_usec = retry_after_of(field_of(call, FIELD_RETRY_AFTER), reply.date_usec);
         }
@@ -535,6 +538,18 @@ static size_t on_curl_body(char *bytes, size_t size, size_t count, void *arg)
         return size * count;
 }
 
+/* libcurl gives access to the connection only during the transfer. */
+static void note_expiry(struct http_call *call)
+{
+        struct curl_tlssessioninfo *tls = NULL;
+        long opened = 0;
+
+        if (curl_easy_getinfo(call->easy, CURLINFO_NUM_CONNECTS, &opened) == CURLE_OK && opened > 0 &&
+            curl_easy_getinfo(call->easy, CURLINFO_TLS_SSL_PTR, &tls) == CURLE_OK &&
+            tls->backend == CURLSSLBACKEND_OPENSSL)
+                call->tls = http_verify_limit(tls->internals);
+}
+
 static size_t on_curl_head(char *bytes, size_t size, size_t count, void *arg)
 {
         struct http_call *call = arg;
@@ -552,6 +567,7 @@ static size_t on_curl_head(char *bytes, size_t size, size_t count, void *arg)
          */
         if (len <= 2 && (bytes[0] == '\r' || bytes[0] == '\n')) {
                 call->has_head = true;
+                note_expiry(call);
                 curl_easy_setopt(call->easy, CURLOPT_LOW_SPEED_LIMIT, STALL_BYTES_PER_SEC);
                 curl_easy_setopt(call->easy, CURLOPT_LOW_SPEED_TIME, STALL_SEC);
         }
@@ -758,7 +774,7 @@ static const char *begin(struct http_call *call, const struct http_client_reques
             strpbrk(request->path, " #"))
                 return "the path of the request is not percent-encoded";
         call->easy = c->spares_len > 0 ? c->spares[--c->spares_len] : curl_easy_duphandle(c->model.easy);
-        call->spares_round = request->identity ? 0 : c->spares_round;
+        call->spares_round = request->identity || request->is_alone ? 0 : c->spares_round;
         if (!call->easy)
                 return "libcurl cannot allocate a handle";
         if (curl_easy_setopt(call->easy, CURLOPT_URL, url) != CURLE_OK || set_method(call, request) != CURLE_OK ||
@@ -773,8 +789,9 @@ static const char *begin(struct http_call *call, const struct http_client_reques
                 return "libcurl refuses the client certificate";
         if (request->once && !set_once(call, request->idle_max_sec))
                 return "libcurl refuses the options that prevent resending the request";
-        if (request->identity && (curl_easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 1L) != CURLE_OK ||
-                                  curl_easy_setopt(call->easy, CURLOPT_FORBID_REUSE, 1L) != CURLE_OK))
+        if ((request->identity || request->is_alone) &&
+            (curl_easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 1L) != CURLE_OK ||
+             curl_easy_setopt(call->easy, CURLOPT_FORBID_REUSE, 1L) != CURLE_OK))
                 return "libcurl refuses the options for a dedicated connection";
         refused = set_headers(call, request);
         if (!refused)

@@ -48,6 +48,7 @@ struct http_client_request { /* borrowed until http_client_send() returns */
          */
         bool (*may_receive)(size_t len, void *arg);
         void *may_receive_arg;
+        bool is_alone; /* It gets a new connection, which is closed afterwards. */
 };
 
 struct http_client_reply { /* borrowed while on_reply runs */
@@ -62,6 +63,7 @@ struct http_client_reply { /* borrowed while on_reply runs */
         const char *kept_header; /* what the request's keep_header had; "" if none */
         uint64_t retry_after_usec; /* 0: none. Seconds or a date, RFC 9110 10.2.3 */
         uint64_t date_usec;    /* realtime, of the Date header; 0: none */
+        const struct expiry *tls; /* See http_verify_limit(); NULL unless this call opened the connection. */
         uint64_t took_usec;
         uint64_t transfer_usec; /* took_usec without the wait behind other calls' handshakes; 0 with an error */
 };

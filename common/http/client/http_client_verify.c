@@ -11,10 +11,13 @@
 #include <openssl/x509v3.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
 
 #define LABEL_CHARS   "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 #define REORDERED_MAX 16 /* A longer chain is verified only as it was sent, which bounds the work. */
+
+static int limit_index = -1; /* A connection's ex_data: the certificate of its verified chain that is due first. */
 
 bool http_verify_has_short_name(const char *url)
 {
@@ -38,7 +41,14 @@ static bool repeats_subject(const STACK_OF(X509) * chain, int index)
         return false;
 }
 
-static bool would_verify(X509_STORE_CTX *ctx, STACK_OF(X509) * chain)
+static int excuse_leaf(int ok, X509_STORE_CTX *trial)
+{
+        return ok || (X509_STORE_CTX_get_error_depth(trial) == 0 &&
+                      X509_STORE_CTX_get_error(trial) == X509_V_ERR_CERT_HAS_EXPIRED);
+}
+
+/* A time of 0 means now. Any other time asks only about the CAs, for a forecast. */
+static bool would_verify(X509_STORE_CTX *ctx, STACK_OF(X509) * chain, time_t at)
 {
         X509_STORE_CTX *trial = X509_STORE_CTX_new();
         bool ok;
@@ -46,8 +56,12 @@ static bool would_verify(X509_STORE_CTX *ctx, STACK_OF(X509) * chain)
         (void)ERR_set_mark();
         ok = trial &&
              X509_STORE_CTX_init(trial, X509_STORE_CTX_get0_store(ctx), X509_STORE_CTX_get0_cert(ctx), chain) == 1 &&
-             X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(trial), X509_STORE_CTX_get0_param(ctx)) == 1 &&
-             X509_verify_cert(trial) == 1;
+             X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(trial), X509_STORE_CTX_get0_param(ctx)) == 1;
+        if (ok && at > 0) {
+                X509_STORE_CTX_set_time(trial, 0, at);
+                X509_STORE_CTX_set_verify_cb(trial, excuse_leaf);
+        }
+        ok = ok && X509_verify_cert(trial) == 1;
         (void)ERR_pop_to_mark();
         X509_STORE_CTX_free(trial);
         return ok;
@@ -61,11 +75,36 @@ static STACK_OF(X509) * find_order(X509_STORE_CTX *ctx, const STACK_OF(X509) * s
         for (int i = 1; i < sk_X509_num(sent); i++) {
                 STACK_OF(X509) *chain = repeats_subject(sent, i) ? sk_X509_dup(sent) : NULL;
 
-                if (chain && sk_X509_unshift(chain, sk_X509_delete(chain, i)) > 0 && would_verify(ctx, chain))
+                if (chain && sk_X509_unshift(chain, sk_X509_delete(chain, i)) > 0 && would_verify(ctx, chain, 0))
                         return chain;
                 sk_X509_free(chain);
         }
         return NULL;
+}
+
+/* A CA's expiry does not count if a reissued copy will take its place. */
+static void note_limit(X509_STORE_CTX *ctx)
+{
+        const STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(ctx);
+        SSL *ssl = X509_STORE_CTX_get_ex_data(ctx, SSL_get_ex_data_X509_STORE_CTX_idx());
+        X509 *limit = sk_X509_value(chain, 0);
+
+        for (int i = 1; i < sk_X509_num(chain); i++) {
+                struct expiry ca = expiry_read(sk_X509_value(chain, i));
+
+                if (ca.due_usec <= expiry_read(limit).due_usec &&
+                    !would_verify(ctx, X509_STORE_CTX_get0_untrusted(ctx), (time_t)(ca.end_usec / USEC_PER_SEC + 1)))
+                        limit = sk_X509_value(chain, i);
+        }
+        if (limit_index < 0)
+                limit_index = SSL_get_ex_new_index(0, NULL, NULL, NULL, NULL);
+        if (ssl && limit_index >= 0)
+                (void)SSL_set_ex_data(ssl, limit_index, limit); /* The connection keeps the chain. */
+}
+
+struct expiry http_verify_limit(const SSL *ssl)
+{
+        return expiry_read(ssl && limit_index >= 0 ? SSL_get_ex_data(ssl, limit_index) : NULL);
 }
 
 static int verify_chain(X509_STORE_CTX *ctx, void *arg)
@@ -76,6 +115,8 @@ static int verify_chain(X509_STORE_CTX *ctx, void *arg)
         (void)arg;
         X509_STORE_CTX_set0_untrusted(ctx, reordered ? reordered : sent);
         r = X509_verify_cert(ctx);
+        if (r == 1)
+                note_limit(ctx);
         X509_STORE_CTX_set0_untrusted(ctx, sent);
         sk_X509_free(reordered);
         return r == 1;

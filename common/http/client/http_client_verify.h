@@ -4,7 +4,10 @@
 
 #include <stdbool.h>
 
+#include "common/expiry.h"
+
 struct ssl_ctx_st; /* SSL_CTX */
+struct ssl_st;     /* SSL */
 
 /* Is the URL's host a DNS name of two labels, such as vault-0.vault-internal? libcurl matches no wildcard against one. */
 bool http_verify_has_short_name(const char *url);
@@ -14,5 +17,7 @@ bool http_verify_has_short_name(const char *url);
  * match the server name of the handshake (SNI), and a handshake without a server name fails.
  */
 void http_verify_install(struct ssl_ctx_st *ctx, bool checks_name);
+/* The certificate that is due first in a connection's chain; 0 unless it was verified. Takes NULL. */
+struct expiry http_verify_limit(const struct ssl_st *ssl);
 
 #endif

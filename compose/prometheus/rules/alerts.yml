@@ -43,6 +43,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the certificate that notesd serves expires within an hour"
           runbook: docs/NOTESD.md#alerts
+      - alert: DependencyAboutToExpire
+        expr: leasekeeper_dependency_expiry_timestamp_seconds and leasekeeper_dependency_expiring == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.kind }} is valid only until {{ $value | humanizeTimestamp }}"
+          runbook: docs/MONITORING.md#dependencyabouttoexpire
       - alert: AgentDown
         expr: up{job="leasekeeperd"} == 0
         for: 1m

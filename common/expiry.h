@@ -1,0 +1,18 @@
+/* common/expiry.h: when to warn of an expiry that only an operator can prevent. Pure. All times are wall clock times. */
+#ifndef COMMON_EXPIRY_H
+#define COMMON_EXPIRY_H
+
+#include <stdint.h>
+
+struct x509_st; /* X509 */
+
+struct expiry {
+        uint64_t end_usec;            /* 0: no date is known. */
+        uint64_t due_usec, warn_usec; /* When an operator must have replaced it, or USEC_NEVER; when the warning begins. */
+        char subject[128];            /* Printable ASCII, possibly cut short. */
+};
+
+struct expiry expiry_plan(uint64_t begin_usec, uint64_t end_usec);
+struct expiry expiry_read(const struct x509_st *cert); /* All zero for NULL. */
+
+#endif
