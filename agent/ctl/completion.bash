@@ -45,6 +45,7 @@ _leasekeeper() {
         help:help) words=$commands ;;
         status:*) words="-json $(_leasekeeper_secrets "${socket[@]}")" ;;
         relogin:*) words='-force' ;;
+        health:*) words='-strict' ;;
         explain:*) words="-user -pid $(_leasekeeper_secrets "${socket[@]}")" ;;
         get:get | watch:*) words=$(_leasekeeper_secrets "${socket[@]}") ;;
         rotate:*) words="-no-wait $(_leasekeeper_secrets "${socket[@]}")" ;;

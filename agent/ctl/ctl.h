@@ -85,7 +85,7 @@ void ctl_print_unrevoked(const json_t *secret, const char *prefix);   /* one lin
 /* --- the commands: each returns the exit code --- */
 int ctl_get(const char *socket, const char *name, const char *field);
 int ctl_watch(const char *socket, char *const *names, size_t names_len);
-int ctl_health(const char *socket);
+int ctl_health(const char *socket, bool is_strict);
 int ctl_reload(const char *socket);
 int ctl_relogin(const char *socket, bool is_forced);
 int ctl_rotate(const char *socket, const char *name, bool wait); /* name NULL: all */

@@ -15,7 +15,7 @@
 
 #define OPTIONS(...) ((const struct ctl_option[]){__VA_ARGS__, {0}})
 
-enum { SOCKET = 1, HELP, VERSION, JSON, USER, PID, NO_WAIT, FORCE, OPTION_IDS };
+enum { SOCKET = 1, HELP, VERSION, JSON, USER, PID, NO_WAIT, FORCE, STRICT, OPTION_IDS };
 
 struct call {
         const char *socket;
@@ -83,7 +83,7 @@ static int run_relogin(const struct call *c)
 
 static int run_health(const struct call *c)
 {
-        return ctl_health(c->socket);
+        return ctl_health(c->socket, c->options[STRICT]);
 }
 
 static int run_exec(const struct call *c)
@@ -112,9 +112,9 @@ static const struct command commands[] = {
          "Show the agent's health and the state of each secret",
          "For operators. The layout may change, so scripts should use -json.", "status db tls",
          OPTIONS({"json", NULL, JSON, "print every detail as JSON"})},
-        {"health", "", run_health, OPERATES, 0, 0, "Print ok, degraded, starting or failing, and the reasons",
+        {"health", " [-strict]", run_health, OPERATES, 0, 0, "Print ok, degraded, starting or failing, and the reasons",
          "The exit status is 0 for ok and degraded, and otherwise 1.", "health || echo 'a required secret is missing'",
-         NULL},
+         OPTIONS({"strict", NULL, STRICT, "print nothing if it is ok and no expiry is near; otherwise exit with 1"})},
         {"explain", " [-user USER | -pid PID] [NAME]", run_explain, OPERATES, 0, 1,
          "Show what happens to a secret next and why, and who may read it",
          "For operators. NAME may also be a Vault path or a destination.", "explain db -user myapp",

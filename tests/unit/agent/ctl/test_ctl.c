@@ -39,7 +39,7 @@ static int rotate_no_wait(struct world *w, const char *arg)
 static int health(struct world *w, const char *arg)
 {
         (void)arg;
-        return ctl_health(w->path);
+        return ctl_health(w->path, false);
 }
 
 static int reload(struct world *w, const char *arg)

@@ -33,7 +33,7 @@ static int explain(struct world *w, const char *socket)
 static int health(struct world *w, const char *socket)
 {
         (void)w;
-        return ctl_health(socket);
+        return ctl_health(socket, false);
 }
 
 static int reload(struct world *w, const char *socket)
