@@ -2,6 +2,7 @@
 #include "agent/agent_parts.h"
 #include "agent/client/vault_link.h"
 #include "agent/keeper/keepers.h"
+#include "agent/login/auth.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
@@ -15,6 +16,7 @@ static const struct {
 } kinds[EXPIRY_KINDS] = {
         [EXPIRY_ISSUER] = {"issuer", "the CA", "once Vault has its successor, rotate this certificate"},
         [EXPIRY_VAULT_TLS] = {"vault_tls", "the TLS certificate", "renew it on every node, and reload the agent"},
+        [EXPIRY_SECRET_ID] = {"secret_id", "the secret ID", "store a new one before the next login or reboot"},
 };
 
 struct date {
@@ -30,6 +32,8 @@ static struct date date_of(const struct agent *a, enum expiry_kind kind)
 
         if (kind == EXPIRY_ISSUER)
                 d.expiry = keepers_ca_expiry(a->keepers, &d.name);
+        else if (kind == EXPIRY_SECRET_ID)
+                d = (struct date){.expiry = auth_expiry(a->auth), .name = "login"};
         else if (a->expiry.seen_usec < d.expiry.warn_usec && d.expiry.end_usec <= now)
                 d.expiry.end_usec = 0; /* It may have been renewed since it was seen. */
         else

@@ -28,7 +28,7 @@ struct agent_saving { /* agent_save.c */
         bool is_lost; /* the directory is new, and everything is to be saved again */
 };
 
-enum expiry_kind { EXPIRY_ISSUER, EXPIRY_VAULT_TLS, EXPIRY_KINDS };
+enum expiry_kind { EXPIRY_ISSUER, EXPIRY_VAULT_TLS, EXPIRY_SECRET_ID, EXPIRY_KINDS };
 
 struct agent_expiry { /* agent_expiry.c; the times are wall clock times */
         struct loop_timer *timer;

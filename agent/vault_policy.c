@@ -8,6 +8,7 @@
 #include "agent/config/config_method.h"
 #include "agent/config/config_namespace.h"
 #include "agent/config/config_pattern.h"
+#include "agent/login/methods/auth_method.h"
 #include "agent/render/render_config.h"
 #include "agent/template/template.h"
 #include "agent/vault/vault_api.h"
@@ -398,6 +399,13 @@ static void allow_own_calls(struct needs *n, const struct config *c)
         allow_call(n, VAULT_TOKEN_RENEW);
         if (strcmp(c->auth.method->name, "token_file") != 0) /* that one belongs to whoever put it there (rule 6) */
                 allow_call(n, VAULT_TOKEN_REVOKE);
+        if (auth_verifies_secret_id(&c->auth)) { /* Only Vault knows the role's name. */
+                cleanup_free char *rule = mem_printf("%s/role/+/secret-id/lookup", c->auth.mount_path);
+
+                allow(n, rule, CAN_UPDATE);
+                if (is_literal(c->auth.mount_path))
+                        pattern_grant(n->patterns, rule, CAN_UPDATE);
+        }
 }
 
 /* Vault asks the policy about the namespace that a lease is in. */

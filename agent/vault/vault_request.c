@@ -99,6 +99,16 @@ void vault_request_login(struct vault_request *ret, const char *mount_path, cons
         fill(ret, VAULT_LOGIN, "POST", api_path(path, ""), body);
 }
 
+void vault_request_secret_id(struct vault_request *ret, const char *mount, const char *role, const struct secret *id)
+{
+        cleanup_free char *path = mem_printf("%s/role/%s/secret-id/lookup", mount, role);
+        json_t *body = json_object();
+
+        set_secret(body, "secret_id", id);
+        fill(ret, VAULT_WRITE_BARE, "POST", api_path(path, ""), body);
+        ret->is_about_token = true;
+}
+
 /* The token stands in the body alone: one in the header too would be used twice, and be gone. */
 void vault_request_wrap_lookup(struct vault_request *ret, const struct secret *wrapping_token)
 {

@@ -10,7 +10,7 @@
 struct approle {
         char *role_id_file_path, *secret_id_file_path;
         char *secret_id_response_wrapping_path; /* NULL: the secret-id file holds the secret-id itself */
-        bool remove_secret_id_file_after_reading;
+        bool remove_secret_id_file_after_reading, verify_secret_id;
 };
 
 #define SETTING(field) offsetof(struct approle, field)
@@ -23,6 +23,7 @@ static const struct config_setting settings[] = {
          SETTING_RESTRICTS, "wrapping_path"},
         {"remove_secret_id_file_after_reading", config_read_bool, SETTING(remove_secret_id_file_after_reading), 0,
          "true"},
+        {"verify_secret_id", config_read_bool, SETTING(verify_secret_id), 0, NULL},
 };
 
 static void check(struct config_reader *r, const struct hcl_node *at, const void *own)
@@ -116,6 +117,11 @@ static void read_subject(const struct config_auth *config, struct auth_credentia
 static struct secret *subject(const struct auth_credentials *c)
 {
         return auth_secret_copy(c->role);
+}
+
+bool auth_verifies_secret_id(const struct config_auth *config)
+{
+        return auth_method_of(config) == &auth_approle && ((const struct approle *)config->settings)->verify_secret_id;
 }
 
 const struct auth_method auth_approle = {

@@ -62,6 +62,7 @@ struct auth_method {
 };
 
 const struct auth_method *auth_method_of(const struct config_auth *config);
+bool auth_verifies_secret_id(const struct config_auth *config);
 /* The read() of a method that fetches its credentials. */
 int auth_read_nothing(const struct config_auth *config, struct auth_credentials *c, char **ret_error);
 
