@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/client/redact.h"
 #include "agent/client/vault_nodes.h"
 #include "agent/client/vault_queue.h"
 #include "agent/rules/instant.h"
@@ -533,6 +534,18 @@ static void on_reply(const struct http_client_reply *http, void *arg)
                 conclude(c, http);
 }
 
+/* A gateway's error may quote the request. Every response passes here, so no caller can log a credential. */
+static void redact_error(const struct link_call *c, struct vault_reply *reply)
+{
+        if (reply->outcome == VAULT_OK || !reply->error)
+                return;
+        redact_request(&reply->error, &c->request);
+        if (c->proxied)
+                redact_credential(&reply->error, c->proxied->secret_value);
+        else if (c->token)
+                redact_credential(&reply->error, c->token->value);
+}
+
 static void conclude(struct link_call *c, const struct http_client_reply *http)
 {
         struct vault_link *link = c->link;
@@ -544,6 +557,7 @@ static void conclude(struct link_call *c, const struct http_client_reply *http)
                 reply.outcome = VAULT_REFUSED; /* Its tree could take more memory than the whole budget. */
         else if (is_own || http->status < 200 || http->status >= 300) /* The proxy parses its own successes. */
                 read_reply(c->request.op, http, &reply);
+        redact_error(c, &reply);
         reply.asked_usec = c->sent_usec;
         if (resend_without_forwarding(c, &reply)) {
                 vault_reply_done(&reply);

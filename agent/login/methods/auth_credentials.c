@@ -13,8 +13,6 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-#define QUOTED_MIN 8
-
 struct secret *auth_secret_copy(const struct secret *s)
 {
         return s ? secret_new_from(secret_bytes(s), secret_len(s)) : NULL;
@@ -51,16 +49,6 @@ struct secret *auth_base64url_decode(const char *text, size_t len)
         decoded = used == len ? secret_new_from(bytes, bytes_len) : NULL;
         secret_wipe(bytes, bytes_len);
         return decoded;
-}
-
-void auth_redact(char *message, const struct secret *s)
-{
-        /* The message may have been truncated in the middle of the secret, so only its start is searched for. */
-        size_t len = secret_len(s) < QUOTED_MIN ? secret_len(s) : QUOTED_MIN;
-        char *quoted = len > 0 ? memmem(message, strlen(message), secret_bytes(s), len) : NULL;
-
-        if (quoted)
-                secret_wipe(quoted, strlen(quoted));
 }
 
 void auth_credentials_done(struct auth_credentials *c)

@@ -28,8 +28,6 @@ struct auth_credentials {
 struct secret *auth_secret_copy(const struct secret *s); /* new; takes NULL */
 /* Decodes the URL-safe base64 of tokens and JWTs, with or without padding. Returns a new secret, or NULL for other text. */
 struct secret *auth_base64url_decode(const char *text, size_t len);
-/* Cuts a server's error message off where it begins to quote the secret, which may be NULL. */
-void auth_redact(char *message, const struct secret *s);
 void auth_credentials_done(struct auth_credentials *c); /* wipes; may be filled again */
 
 /*

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "agent/client/redact.h"
 #include "agent/config/credential.h"
 #include "agent/login/methods/aws_endpoint.h"
 #include "agent/login/methods/aws_profile.h"
@@ -132,8 +133,8 @@ static void on_sts_failure(struct auth_fetch *f, json_t *values, const struct ht
                 cleanup_free char *name = vault_error_line(secret_bytes(code));
                 cleanup_free char *line = vault_error_line(secret_bytes(message));
 
-                auth_redact(name, credential);
-                auth_redact(line, credential);
+                redact_credential(&name, credential);
+                redact_credential(&line, credential);
                 give_up(f, values, "STS refused the token: %.60s: %s", name, line);
         } else {
                 on_failure(f, values, reply, credential);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/client/redact.h"
 #include "agent/config/config_environment.h"
 #include "agent/vault/vault_error.h"
 #include "common/clock.h"
@@ -106,7 +107,7 @@ static char *describe_refusal(const struct auth_fetch *f, const struct http_clie
         if (!text)
                 text = json_str(json_object_get(body, "error"), "message");
         line = vault_error_line(text ? text : json_str(body, "error"));
-        auth_redact(line, f->credential);
+        redact_credential(&line, f->credential);
         return mem_printf("%s responded with status %ld%s%s", f->origin, reply->status, *line ? ": " : "", line);
 }
 

@@ -17,7 +17,10 @@ class Failure:
     reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
 
 
-EXPECTED: dict[str, Failure] = {}
+EXPECTED: dict[str, Failure] = {
+    "test_aws_login.py::test_wrong_signature_is_refused_and_the_quoted_token_is_not_logged":
+        Failure("assert 'SignatureDoesNotMatch</Code>", "A credential that an error quotes becomes `<hidden>`"),
+}
 
 
 def name_of(test):

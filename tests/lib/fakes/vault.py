@@ -13,7 +13,8 @@ are used, the usual behaviour is back, unless the last one says "forever": true.
 body fits a pattern (of a lease id, say). A reply may say:
 
     usual: true            what the model would have answered; with "edit": a function that gets that and returns another
-    status, headers, body  body: text, or an object that is sent as JSON; status 429 and headers {"Retry-After": "5"}
+    status, headers, body  body: text, an object that is sent as JSON, or a function that returns one for the request;
+                           status 429 and headers {"Retry-After": "5"}
     delay                  seconds before anything is answered
     reset                  "request" (RST instead of an answer), "head" (after a part of the head), "body" (after a part of the body)
     cut                    "body": the connection ends in good order in the middle of the body
@@ -527,6 +528,7 @@ class Wire:
             content = reply["edit"](content) if "edit" in reply else content
         else:
             status, content = reply.get("status", 200), reply.get("body")
+            content = content(request) if callable(content) else content
         if reply.get("huge"):
             content = b""
         elif content is None:

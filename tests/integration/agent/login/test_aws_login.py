@@ -366,7 +366,7 @@ def test_unusable_metadata_response_is_explained(agent, aws, path, response, rea
 
 def test_wrong_signature_is_refused_and_the_quoted_token_is_not_logged(agent):
     agent.provide("environment").env["AWS_SECRET_ACCESS_KEY"] = "wrong"
-    assert "SignatureDoesNotMatch</Code> <Message>Expected x-amz-security-token: (400)" in agent.failure()
+    assert "SignatureDoesNotMatch</Code> <Message>Expected <hidden>" in agent.failure()
 
 
 def test_wrong_header_value_is_refused(agent):

@@ -1,0 +1,165 @@
+/*
+ * agent/client/redact.c: removes the credentials that a server's error quotes.
+ *
+ * A gateway may escape or truncate what it quotes, so the comparison uses only letters and digits, and finds parts too.
+ * A match that reads like prose stays, because a gap in "invalid username or password" would reveal the password.
+ */
+#include "agent/client/redact.h"
+
+#include <ctype.h>
+#include <string.h>
+
+#include "agent/vault/vault_api.h"
+#include "common/buf.h"
+#include "common/mem.h"
+#include "common/secret.h"
+
+/* Shorter matches occur by chance. */
+#define WHOLE_MIN 6
+#define PART_MIN  12
+#define PROSE_MIN 20
+
+#define HEX_DIGITS "0123456789abcdefABCDEF"
+#define MARK       '\001' /* Overwrites a quotation. A line has no control characters of its own. */
+
+/* Return: the length of the JSON, URL or HTML escape at the start of text, or else 1. */
+static size_t escape_len(const char *text)
+{
+        size_t name_len = text[0] == '&' ? strspn(text + 1, "#glmopqstux" HEX_DIGITS) : 0;
+
+        if (name_len > 0 && text[name_len + 1] == ';')
+                return name_len + 2;
+        if (text[0] == '%' && strspn(text + 1, HEX_DIGITS) >= 2)
+                return 3;
+        if (text[0] == '\\' && text[1] == 'u' && strspn(text + 2, HEX_DIGITS) >= 4)
+                return 6;
+        return text[0] == '\\' && text[1] && strchr("bfnrt", text[1]) ? 2 : 1;
+}
+
+/* Return: new: the letters and digits outside escapes. ret_offsets, which may be NULL, gets the position of each in text. */
+static struct secret *letters_of(const char *text, size_t *ret_offsets)
+{
+        struct secret *letters = secret_new(strlen(text));
+
+        for (size_t i = 0; text[i]; i += escape_len(text + i)) {
+                if (!isalnum((unsigned char)text[i]))
+                        continue;
+                if (ret_offsets)
+                        ret_offsets[secret_len(letters)] = i;
+                (void)secret_append(letters, text + i, 1);
+        }
+        return letters;
+}
+
+/* Prose consists of words and spaces, and is neither in quotation marks nor the value of an assignment. */
+static bool is_prose(const char *line, size_t start, size_t end)
+{
+        if (start > 0 && strchr("\"'=", line[start - 1]) && (line[start - 1] == '=' || strchr("\"'\\", line[end])))
+                return false;
+        for (size_t i = start; i < end; i++) {
+                unsigned char c = (unsigned char)line[i];
+                bool begins_word = i == start || line[i - 1] == ' ';
+
+                if (c != ' ' && !islower(c) && !(begins_word && isupper(c)))
+                        return false;
+        }
+        return true;
+}
+
+/* Finds the credentials that have too few ASCII letters and digits for mark_parts(). */
+static void mark_exact(char *line, const char *credential)
+{
+        size_t len = strlen(credential);
+
+        for (char *found = line; len >= WHOLE_MIN && (found = strstr(found, credential)) != NULL; found += len)
+                if (!is_prose(line, (size_t)(found - line), (size_t)(found - line) + len))
+                        memset(found, MARK, len);
+}
+
+static void mark_parts(char *line, const char *credential)
+{
+        cleanup_free size_t *offsets = mem_new((strlen(line) + 1) * sizeof(*offsets));
+        cleanup_secret struct secret *shown = letters_of(line, offsets), *sent = letters_of(credential, NULL);
+
+        for (size_t i = 0; i < secret_len(shown); i++) {
+                const char *rest = secret_bytes(shown) + i;
+                size_t len = 0, end;
+                bool is_whole;
+
+                while (rest[len] && memmem(secret_bytes(sent), secret_len(sent), rest, len + 1))
+                        len++;
+                if (len < WHOLE_MIN)
+                        continue;
+                end = offsets[i + len - 1] + 1;
+                is_whole = len == secret_len(sent) || (!rest[len] && strstr(line + end, "...")); /* or truncated */
+                if (len >= PROSE_MIN || ((is_whole || len >= PART_MIN) && !is_prose(line, offsets[i], end))) {
+                        memset(line + offsets[i], MARK, end - offsets[i]);
+                        i += len - 1;
+                }
+        }
+}
+
+/* Marks a field up to the end of its object or of the line. This does not depend on the value, so it suits even a weak one. */
+static void mark_field(char *line, const char *name)
+{
+        size_t len = strlen(name);
+
+        for (char *found = line; (found = strstr(found, name)) != NULL; found += len) {
+                const char *end = strrchr(found, '}');
+
+                if (found[len] && strchr("\"'\\%&=:", found[len]))
+                        memset(found, MARK, end ? (size_t)(end - found) : strlen(found));
+        }
+}
+
+/* Whole words are hidden, because the punctuation around a match may belong to the credential. */
+static void hide_marked(char **line)
+{
+        struct buf text = BUF_INIT;
+
+        for (const char *word = *line; *word;) {
+                size_t len = *word == ' ' ? 1 : strcspn(word, " ");
+
+                if (memchr(word, MARK, len))
+                        buf_str(&text, "<hidden>");
+                else
+                        buf_add(&text, word, len);
+                word += len;
+        }
+        secret_wipe(*line, strlen(*line));
+        mem_free(*line);
+        *line = buf_take(&text);
+}
+
+void redact_credential(char **line, const struct secret *credential)
+{
+        if (!credential)
+                return;
+        mark_exact(*line, secret_bytes(credential));
+        mark_parts(*line, secret_bytes(credential));
+        hide_marked(line);
+}
+
+void redact_request(char **line, const struct vault_request *request)
+{
+        static const char *const names[] = {"password", "secret_id", "role_id", "jwt", "token", "iam_request_headers"};
+        bool has_credentials =
+                request->op == VAULT_LOGIN || request->op == VAULT_WRAP_LOOKUP || request->is_about_token;
+        cleanup_json json_t *body = NULL;
+
+        if (!has_credentials || !request->body)
+                return;
+        body = json_read(secret_bytes(request->body), secret_len(request->body), NULL, 0);
+        for (size_t i = 0; i < array_len(names); i++) {
+                const char *credential = json_str(body, names[i]);
+
+                if (!credential)
+                        continue;
+                /* People choose passwords, and some choose secret IDs. Any other credential is long enough to be found. */
+                if (strcmp(names[i], "password") == 0 || strcmp(names[i], "secret_id") == 0)
+                        mark_field(*line, names[i]);
+                mark_exact(*line, credential);
+                mark_parts(*line, credential);
+        }
+        hide_marked(line);
+}
