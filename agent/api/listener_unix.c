@@ -129,8 +129,8 @@ static int take_over(const struct listener *l, int *ret_fd)
                          l->where, (unsigned)(st.st_mode & 07777), (unsigned)l->socket_mode);
         if (l->socket_gid != (gid_t)-1 && stat(l->address, &st) == 0 && st.st_gid != l->socket_gid)
                 log_warn("%s: the service manager created the socket with group %u, not %u; SocketGroup= in the "
-                         ".socket unit takes precedence",
-                         l->where, (unsigned)st.st_gid, (unsigned)l->socket_gid);
+                         ".socket unit takes precedence; after changing that, %s",
+                         l->where, (unsigned)st.st_gid, (unsigned)l->socket_gid, OWN_SOCKET_RECREATE);
         log_info("listening on %s (socket passed by the service manager)", l->address);
         return 0;
 }

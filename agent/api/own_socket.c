@@ -33,6 +33,11 @@ struct own_socket *own_socket_inherit(const char *path)
         struct own_socket *s = own_socket_new(path);
 
         s->is_inherited = true;
+        /* Health stays ok, because a sandbox may hide a path that the clients can reach. */
+        if (access(path, F_OK) < 0 && errno == ENOENT)
+                log_warn("the service manager passed %s, but that path does not exist here; if clients cannot connect, "
+                         "%s",
+                         path, OWN_SOCKET_RECREATE);
         return s;
 }
 
@@ -55,7 +60,10 @@ void own_socket_check(void *self)
         if (!s || s->error || fstat(s->file_fd, &own) < 0 || own.st_nlink > 0 || !has_left_path(s))
                 return;
         s->error = mem_printf("%s was deleted or replaced, so new clients cannot connect; restart the agent", s->path);
-        log_warn("%s", s->error);
+        if (s->is_inherited)
+                log_warn("%s was deleted or replaced, so new clients cannot connect; %s", s->path, OWN_SOCKET_RECREATE);
+        else
+                log_warn("%s", s->error);
 }
 
 void own_socket_troubles(void *self, struct health *h)

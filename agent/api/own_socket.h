@@ -2,6 +2,10 @@
 #ifndef AGENT_OWN_SOCKET_H
 #define AGENT_OWN_SOCKET_H
 
+/* A single "systemctl restart" of both units queues two jobs that race, and can leave the agent without its socket unit. */
+#define OWN_SOCKET_RECREATE \
+        "stop the socket's unit and restart the agent, as in: systemctl stop leasekeeperd.socket && systemctl restart leasekeeperd"
+
 struct health;
 struct own_socket;
 

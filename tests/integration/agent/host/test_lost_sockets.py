@@ -105,4 +105,5 @@ def test_socket_of_the_service_manager_is_reported_but_never_deleted(agent, is_d
     if is_deleted:
         path.unlink()
     assert health(agent)["reasons"] == [f"listener: {path} {LOST}"] * is_deleted
+    assert ("systemctl stop leasekeeperd.socket" in agent.log()) == is_deleted
     assert agent.stop() == 0 and path.exists() != is_deleted
