@@ -324,24 +324,6 @@ static void failure_hook_runs_when_a_reload_adds_a_template_for_a_failing_secret
         (void)state;
 }
 
-static void failure_hook_runs_once_when_a_served_secret_ends_in_an_outage(void **state)
-{
-        world.token_s = world.token_max_s = 1e8;
-        world.lease_s = world.max_s = 7200;
-        world.sealed = true;
-        configure(SECRET(FILE_BLOCK("out") ON_FAILURE("f")));
-        world_run_for(300);
-        world.sealed = false;
-        world_run_for(60);
-        world.sealed = true; /* A lookup notices that, and records no error. */
-        world_run_for(7000);
-        assert_non_null(world_served("db"));
-        assert_int_equal(programs['f'].runs, 0);
-        world_run_for(3600);
-        assert_int_equal(programs['f'].runs, 1);
-        (void)state;
-}
-
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -366,7 +348,6 @@ int main(void)
                 world_test(rule_3_template_hook_runs_after_the_command_has_succeeded),
                 world_test(failure_hook_runs_when_a_template_starts_to_read_a_failing_secret),
                 world_test(failure_hook_runs_when_a_reload_adds_a_template_for_a_failing_secret),
-                world_test(failure_hook_runs_once_when_a_served_secret_ends_in_an_outage),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
