@@ -240,6 +240,118 @@ static void many_templates_of_one_role_are_no_loop(void **state)
         (void)state;
 }
 
+static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+{
+        (void)request;
+        (void)error;
+        (void)retry_after_usec;
+        assert_int_equal(status, 200);
+}
+
+static void relogin(void)
+{
+        static struct store_relogin request;
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+
+        request = (struct store_relogin){.done = on_relogin};
+        control->relogin(&request, arg);
+}
+
+/* Until the lookup, the last mint is left to a `rotate` that follows the relogin. */
+static void relogin_replaces_a_revoked_lease_after_five_seconds(void **state)
+{
+        configure(LONG_GRACE);
+        rotate("db");
+        world_revoke_tokens();
+        relogin();
+        world_run_for(4);
+        assert_int_equal(world.leases, 2);
+        world_run_for(3);
+        assert_file("out", "u3");
+        (void)state;
+}
+
+static void requests_share_one_lookup_and_a_valid_lease_keeps_waiting(void **state)
+{
+        void *arg;
+        const struct store_control *control;
+        json_t *status;
+
+        configure(LONG_GRACE);
+        rotate("db");
+        relogin();
+        for (int i = 0; i < 3; i++, world_run_for(1))
+                world_signal(SIGUSR1);
+        control = world_control(&arg);
+        status = control->describe(store_find(world_store(), "db"), arg);
+        assert_string_equal(json_string_value(json_object_get(status, "next_action")), "revoke");
+        json_decref(status);
+        assert_rotation_waits_for_the_grace_period();
+        assert_int_equal(world_asked(LOOKUP), 1);
+        (void)state;
+}
+
+static void changed_path_causes_only_one_lookup(void **state)
+{
+        configure(LONG_GRACE);
+        rotate("db");
+        configure("secret \"db\" {\n path = \"" DB "2\"\n grace = \"5m\"\n" FILE_BLOCK("out") "}\n");
+        assert_rotation_waits_for_the_grace_period();
+        assert_int_equal(world_asked(LOOKUP), 1);
+        (void)state;
+}
+
+static void signal_causes_no_lookup_if_verify_is_off(void **state)
+{
+        configure(BLOCK("grace = \"5m\"\n verify = 0"));
+        rotate("db");
+        world_signal(SIGUSR1);
+        assert_rotation_waits_for_the_grace_period();
+        assert_int_equal(world_asked(LOOKUP), 0);
+        (void)state;
+}
+
+static void throttled_lookup_does_not_delay_the_rotation(void **state)
+{
+        world_at(LOOKUP)->status = 429;
+        world_at(LOOKUP)->error = "rate limit quota exceeded";
+        world_at(LOOKUP)->retry_after_s = 200;
+        configure(LONG_GRACE);
+        rotate("db");
+        world_signal(SIGUSR1);
+        assert_rotation_waits_for_the_grace_period();
+        assert_int_equal(world_asked(LOOKUP), 2);
+        (void)state;
+}
+
+/* A restored Vault knows neither the lease nor the role, but the database user still works. */
+static void signal_withdraws_no_lease_while_mints_fail(void **state)
+{
+        configure(LONG_GRACE);
+        revoke_all_leases();
+        world_at(DB)->status = 400;
+        world_signal(SIGUSR1);
+        world_run_for(120);
+        assert_non_null(world_served("db"));
+        world_at(DB)->status = 0;
+        world_run_for(301);
+        assert_file("out", "u2");
+        (void)state;
+}
+
+static void dropped_user_is_replaced_during_a_grace_period(void **state)
+{
+        configure(BLOCK("grace = \"5m\"\n mint_burst = 9"));
+        rotate("db");
+        world_at("sys/leases/renew")->status = 400;
+        world_at("sys/leases/renew")->error = "failed to renew entry: role \"u2\" does not exist (SQLSTATE 42704)";
+        world_step_clock(60); /* The agent renews its leases at once. */
+        world_run_for(10);
+        assert_file("out", "u3");
+        (void)state;
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, world_teardown)
 
 int main(void)
@@ -256,6 +368,13 @@ int main(void)
                 T(wait_for_the_rate_limit_is_logged_once_with_its_own_time),
                 T(endless_loop_is_named_only_while_new_arguments_exhaust_the_budget),
                 T(many_templates_of_one_role_are_no_loop),
+                T(relogin_replaces_a_revoked_lease_after_five_seconds),
+                T(requests_share_one_lookup_and_a_valid_lease_keeps_waiting),
+                T(changed_path_causes_only_one_lookup),
+                T(signal_causes_no_lookup_if_verify_is_off),
+                T(throttled_lookup_does_not_delay_the_rotation),
+                T(signal_withdraws_no_lease_while_mints_fail),
+                T(dropped_user_is_replaced_during_a_grace_period),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
