@@ -39,14 +39,15 @@ static void on_input(void *arg)
  * The file is not removed, because it may hold other settings, and passes its owner and mode on to the next one. If the template has
  * an action, that tells the program about the next lease.
  */
-static void warn_of_revocation(const struct target *t)
+static void warn_of_revocation(struct render *r)
 {
-        struct renders *all = renders_of(t);
+        const struct target *t = &r->target;
+        bool has_leases = t->has_file && json_object_size(t->delivery.written) > 0;
+        bool is_left_revoked = has_leases && t->group->all->ctx.config->revoke_on_stop;
 
-        if (all->has_warned_of_revocation || !t->group->all->ctx.config->revoke_on_stop || !t->has_file ||
-            t->delivery.actions_len > 0 || json_object_size(t->delivery.written) == 0)
+        if (!is_left_revoked || t->delivery.actions_len > 0 || r->said_revoked)
                 return;
-        all->has_warned_of_revocation = true;
+        r->said_revoked = true;
         log_warn("shutdown: template %s keeps credentials that on_stop is revoking; restart its program once the "
                  "agent is healthy again, or set on_stop = \"keep\"",
                  target_name(t));
@@ -61,7 +62,7 @@ void render_on_secret(struct dependency *d, enum store_change change)
                 r->missing--;
         }
         if (change == STORE_LOST && store_is_stopping(d->secret))
-                warn_of_revocation(d->target);
+                warn_of_revocation(r);
         if (change == STORE_FAILING) /* Commands no longer wait for this template. */
                 loop_timer_in(renders_of(d->target)->patience, 0);
         /* A failure can end the wait for a certificate that matches the chain. */

@@ -21,6 +21,7 @@ struct render {
         bool wants_fresh;        /* Its destination has been missing since the start, so saved secrets are replaced. */
         bool has_no_value;       /* Its last output contained "<no value>", which has been logged. */
         bool has_written;        /* its destination, since the start */
+        bool said_revoked;       /* It was logged that the file keeps leases that the shutdown revokes. */
 };
 
 struct renders {
@@ -32,7 +33,6 @@ struct renders {
         uint64_t patience_usec; /* CLOCK_BOOTTIME: after a start or reload, actions wait until then for all files */
         uint64_t failed_usec;   /* CLOCK_BOOTTIME: since when a template has failed for good; 0: none has */
         bool awaits_files;
-        bool has_warned_of_revocation;
         size_t last_expected; /* Where the search for a waiting template resumes. */
 };
 
