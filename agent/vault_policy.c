@@ -8,6 +8,7 @@
 #include "agent/config/config_method.h"
 #include "agent/config/config_namespace.h"
 #include "agent/config/config_pattern.h"
+#include "agent/keeper/keeper_verify.h"
 #include "agent/login/methods/auth_method.h"
 #include "agent/render/render_config.h"
 #include "agent/template/template.h"
@@ -220,14 +221,7 @@ static void allow_issuers(struct needs *n, const char *path, size_t mount_len)
 /* Return: the length of the mount, if a write to path may return a certificate; otherwise 0. */
 static size_t ca_mount_len(const char *path)
 {
-        static const char *const endpoints[] = {"/issue/", "/sign/", "/sign-verbatim"};
-        const char *endpoint = NULL, *issuer = strstr(path, "/issuer/"); /* MOUNT/issuer/NAME/sign/ROLE */
-
-        for (size_t i = 0; !endpoint && i < array_len(endpoints); i++)
-                endpoint = strstr(path, endpoints[i]);
-        if (!endpoint || is_own(path))
-                return 0;
-        return (size_t)((issuer && issuer < endpoint ? issuer : endpoint) - path);
+        return is_own(path) ? 0 : keeper_verify_mount_len(path);
 }
 
 /* PKI, SSH and transit all have sign/. These parameters belong to only one of them. */

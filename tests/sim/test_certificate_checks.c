@@ -212,6 +212,79 @@ static void ca_is_not_reported_while_another_bundle_has_it(void **state)
         (void)state;
 }
 
+#define LEAF_AT(path)                                                                                                  \
+        "secret \"s\" {\n path = \"" path "\"\n parameters { common_name = \"a.test\" }\n" VERIFY(                     \
+                "1s") "file \"@/out\" { format = \"raw\"  field = \"serial_number\" }\n}\n"
+
+static void revoked_certificates_leave_the_last_mint_for_a_restart(void **state)
+{
+        configure(LEAF_AT(PKI_ISSUE));
+        for (int i = 0; i < 10; i++, world_run_for(1))
+                pki.leaf[pki.leaves].is_revoked = true;
+        assert_int_equal(pki.leaves, 2);
+        assert_non_null(world_served("s"));
+        restart();
+        assert_file("out", "03");
+        (void)state;
+}
+
+static int (*pki_engine)(const char *method, const char *path, const json_t *body, json_t **ret_body);
+
+static int serve_nested_mount(const char *method, const char *path, const json_t *body, json_t **ret_body)
+{
+        static const char mount[] = "corp/issuer/";
+        cleanup_free char *moved = NULL;
+
+        if (strncmp(path, mount, strlen(mount)) != 0)
+                return 0;
+        moved = mem_printf("pki/%s", path + strlen(mount));
+        return pki_engine(method, moved, body, ret_body);
+}
+
+static void verify_works_on_a_mount_named_issuer(void **state)
+{
+        pki_engine = world.engine;
+        world.engine = serve_nested_mount;
+        configure(LEAF_AT("corp/issuer/issue/web"));
+        assert_revocation_is_noticed_within(3);
+        (void)state;
+}
+
+static int put_nul_into_serial(const char *method, const char *path, const json_t *body, json_t **ret_body)
+{
+        int status = pki_engine(method, path, body, ret_body);
+
+        if (strcmp(path, PKI_ISSUE) == 0)
+                json_object_set_new(json_object_get(*ret_body, "data"), "serial_number", json_stringn("01\0ab", 5));
+        return status;
+}
+
+static bool status_has_serial(void)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        json_t *status = control->describe(store_find(world_store(), "s"), arg);
+        bool has_serial = json_is_string(json_object_get(status, "serial_number"));
+
+        json_decref(status);
+        return has_serial;
+}
+
+/* `leasekeeper rotate` cannot parse a status that contains a NUL. */
+static void status_omits_a_serial_number_with_a_nul(void **state)
+{
+        pki_engine = world.engine;
+        world.engine = put_nul_into_serial;
+        configure(LEAF);
+        assert_non_null(world_served("s"));
+        assert_false(status_has_serial());
+        world.engine = pki_engine;
+        assert_int_equal(world_rotate("s"), 202);
+        world_run_for(5);
+        assert_true(status_has_serial());
+        (void)state;
+}
+
 #define world_test(f) cmocka_unit_test_setup_teardown(f, setup, world_teardown)
 
 int main(void)
@@ -230,6 +303,9 @@ int main(void)
                 world_test(new_parameters_under_the_dropped_ca_do_not_end_the_report),
                 world_test(report_ends_with_the_bundle_that_caused_it),
                 world_test(ca_is_not_reported_while_another_bundle_has_it),
+                world_test(revoked_certificates_leave_the_last_mint_for_a_restart),
+                world_test(verify_works_on_a_mount_named_issuer),
+                world_test(status_omits_a_serial_number_with_a_nul),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
