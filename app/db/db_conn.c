@@ -177,7 +177,7 @@ static int try_out(struct db_conn *c)
  *
  * Blocks for a few seconds at most. TLS with the server's identity checked where @place has a CA, never less.
  *
- * Return: 0, or an enum db_fault other than DB_DEAD, DB_DUPLICATE and DB_ROW.
+ * Return: 0, or an enum db_fault other than DB_DEAD and DB_DUPLICATE. DB_ROW means an unknown error after the login.
  */
 int db_conn_open(const struct db_login *login, const struct db_place *place, size_t host, char error[DB_ERROR_LEN],
                  struct db_conn **ret_conn)
@@ -198,9 +198,8 @@ int db_conn_open(const struct db_login *login, const struct db_place *place, siz
                 r = set_up(c);
                 if (!r)
                         r = try_out(c);
-                /* A session that dies under its first statements was never made; a row cannot be wrong yet. */
-                if (r == DB_DEAD || r == DB_ROW)
-                        r = r == DB_DEAD ? DB_UNREACHABLE : DB_REFUSED;
+                if (r == DB_DEAD) /* A session that dies under its first statements was never made. */
+                        r = DB_UNREACHABLE;
                 if (r == DB_REFUSED && c->lacks_grant) /* Unlike a missing table, a new user may cure this. */
                         r = DB_NO_ACCESS;
         }

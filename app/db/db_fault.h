@@ -30,4 +30,10 @@ bool db_fault_is_hosts(unsigned code); /* this host cannot serve, whatever the s
 bool db_fault_is_grants(unsigned code); /* The user lacks a privilege. */
 const char *db_fault_text(enum db_fault fault); /* borrowed for ever */
 
+/* For a result of db_conn_open(): the server works and knows the user, but refuses the database or a statement. */
+static inline bool db_fault_is_refusal(int fault)
+{
+        return fault == DB_REFUSED || fault == DB_ROW;
+}
+
 #endif

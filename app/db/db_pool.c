@@ -553,7 +553,7 @@ static void supply(struct job *job)
         }
         if (is_periodic)
                 p->search_usec = clock_monotonic_usec() + SEARCH_INTERVAL_USEC;
-        if (g->lacked_privilege && s.target.login == p->login && (s.conn || s.fault == DB_REFUSED))
+        if (g->lacked_privilege && s.target.login == p->login && (s.conn || db_fault_is_refusal(s.fault)))
                 p->suspicions++;
         g->lacked_privilege = false;
         if (!s.conn) {

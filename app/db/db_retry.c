@@ -14,7 +14,7 @@ uint64_t db_retry_usec(struct db_failures f, double random)
                 return USEC_NEVER;
         if (f.wrong_passwords)
                 return password_s[f.wrong_passwords < 3 ? f.wrong_passwords - 1 : 2] * USEC_PER_SEC;
-        if (db_fault_is_denial(f.fault) || f.fault == DB_REFUSED || f.fault == DB_SETUP || f.fault == DB_FULL)
+        if (db_fault_is_denial(f.fault) || db_fault_is_refusal(f.fault) || f.fault == DB_SETUP || f.fault == DB_FULL)
                 return version_s[f.count < 5 ? f.count - 1 : 4] * USEC_PER_SEC;
         /* The host failed, not the version, and a failover must fit into --db-wait. */
         outage.failures = (f.count < 8 ? f.count - 1 : 7) & 7;

@@ -14,7 +14,7 @@ static int significance(int fault)
 {
         if (db_fault_is_denial(fault))
                 return 3;
-        return fault == DB_SETUP || fault == DB_REFUSED ? 2 : fault != 0;
+        return fault == DB_SETUP || db_fault_is_refusal(fault) ? 2 : fault != 0;
 }
 
 static void try_host(struct db_search *s, size_t host)
@@ -27,7 +27,7 @@ static void try_host(struct db_search *s, size_t host)
         int fault = db_guard_open(s->guard, s->target.login, s->working, place, host, error, &conn);
 
         /* A lagging replica lacks new users and grants, but that says nothing about its health. */
-        place->health[host].is_suspect = fault && !db_fault_is_denial(fault) && fault != DB_REFUSED;
+        place->health[host].is_suspect = fault && !db_fault_is_denial(fault) && !db_fault_is_refusal(fault);
         place->health[host].has_hung = fault && clock_monotonic_usec() - begin_usec >= SLOW_FAILURE_USEC;
         if (significance(fault) > significance(s->fault)) {
                 cleanup_free char *text = place->hosts > 1 ? mem_printf("%s: %s", name, error) : mem_strdup(error);

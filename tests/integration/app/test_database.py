@@ -74,7 +74,7 @@ def test_the_end_waits_ten_seconds_for_a_request_and_no_longer(stand):
     connection.close()
 
 
-def test_readyz_names_a_missing_table(stand):
+def test_readyz_names_only_a_missing_table(stand):
     def names_the_table():
         response = stand.app.ask("GET", "/readyz")
         assert response.status == 503 and response.json()["database"] == "unavailable"
@@ -85,5 +85,10 @@ def test_readyz_names_a_missing_table(stand):
     stand.mariadb.sql(f"RENAME TABLE {table} TO {table}_old")
     wait_until("/readyz to name the cause", names_the_table)
     assert "1146:" not in stand.app.ask("GET", "/readyz").text
-    stand.mariadb.sql(f"RENAME TABLE {table}_old TO {table}")
+
+    # Such a view refuses an INSERT with an error that notesd does not know.
+    stand.mariadb.sql(f"CREATE ALGORITHM = TEMPTABLE VIEW {table} AS SELECT * FROM {table}_old")
+    wait_until("/readyz to stop blaming a missing table", lambda: not names_the_table())
+    assert "statement refused (1471:" in stand.app.process.log_text()
+    stand.mariadb.sql(f"DROP VIEW {table}; RENAME TABLE {table}_old TO {table}")
     wait_until("/readyz to recover", lambda: stand.app.ask("GET", "/readyz").json()["reasons"] == [])
