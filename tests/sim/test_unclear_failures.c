@@ -86,9 +86,10 @@ static unsigned attempts_in(double seconds)
         return world_asked(DB) - before;
 }
 
-static void only_refused_statements_lengthen_the_wait(void **state)
+static void rule_4_only_refused_statements_lengthen_the_wait(void **state)
 {
         static const char *const refused[] = {
+                "Error 1044: denied",
                 "Error 1064: syntax",
                 "Error 1142: denied",
                 "Error 1045 (28000): Access denied for user 'vault'@'%'",
@@ -123,6 +124,15 @@ static void only_refused_statements_lengthen_the_wait(void **state)
                 world_at(DB)->error = passing[i];
                 assert_true(attempts_in(3600) > 300);
         }
+        (void)state;
+}
+
+/* TROUBLESHOOTING.md gives this number of leftover users. */
+static void missing_table_keeps_the_short_wait_all_day(void **state)
+{
+        start_with("Error 1146 (42S02): Table 'notes.notes' doesn't exist");
+        assert_in_range(attempts_in(86400), 11000, 12000);
+        expect_repair_within(16);
         (void)state;
 }
 
@@ -196,12 +206,13 @@ int main(void)
                 world_test(earlier_outage_does_not_lengthen_the_wait),
                 world_test(rotation_shortens_the_wait_but_makes_no_attempt),
                 world_test(reload_shortens_the_wait),
-                world_test(only_refused_statements_lengthen_the_wait),
+                world_test(rule_4_only_refused_statements_lengthen_the_wait),
                 world_test(backend_outage_is_not_a_refusal),
                 world_test(other_engines_400_is_a_refusal),
                 world_test(refusal_by_aws_itself_is_not_an_outage),
                 world_test(missing_table_keeps_the_short_wait),
                 world_test(wait_shrinks_as_the_current_version_nears_its_expiry),
+                world_test(missing_table_keeps_the_short_wait_all_day),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
