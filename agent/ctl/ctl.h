@@ -40,12 +40,14 @@ int ctl_stream(const char *socket, const char *path, ctl_event_fn fn, void *arg,
 /* Names and errors can derive from secrets, so control characters are escaped as in the agent's log: \n, \x1b. */
 char *ctl_escape(const char *text);                                         /* new */
 void ctl_print(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* one escaped line on stdout; adds the newline */
-void ctl_print_wrapped(const char *label, int indent, const char *text);    /* the same, broken at spaces to fit 80 columns */
+void ctl_print_wrapped(const char *text, int indent); /* the same, wrapped at 80 columns with a hanging indent */
+void ctl_print_lines(const char *prefix, const json_t *lines); /* ctl_print() for each string of an array */
 void ctl_note(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* on stderr */
 int ctl_fail(const char *fmt, ...) __attribute__((format(printf, 1, 2))); /* says it on stderr. Return: CTL_FAILED */
 int ctl_unreachable(const char *socket, int err);                         /* the same for what ctl_call() returned */
 int ctl_refused(const struct ctl_reply *r);                               /* the same for an answer that is an error */
-int ctl_misuse(const char *what, const char *detail);                     /* the same. Return: CTL_MISUSE */
+/* Reports a usage error, and refers to the command's help, or to the general help if command is NULL. Return: CTL_MISUSE. */
+int ctl_misuse(const char *command, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 int ctl_write(const void *bytes, size_t len); /* to stdout, past stdio, which does not wipe. 0, -errno */
 int ctl_write_json(const char *json, size_t len);  /* the same; DEL and C1 controls become \u escapes, so the value is unchanged */
 int ctl_write_lines(const char *text, size_t len); /* the same; control characters other than newline and tab are escaped */
@@ -80,7 +82,8 @@ void ctl_add_when(struct buf *b, const char *rfc3339);     /* "in 5 min", "3 s a
 /* --- ctl_leases.c: the leases in a secret's status entry --- */
 void ctl_add_holders(struct buf *b, const json_t *secret);            /* "exec (old), file:/run/db"; "-" if there are none */
 void ctl_print_holders(const json_t *secret);                         /* one indented line per holder */
-void ctl_print_unrevoked(const json_t *secret, const char *prefix);   /* one line per replaced lease that is not revoked */
+/* Appends one string to the array for each replaced lease that is not revoked. */
+void ctl_add_unrevoked(json_t *lines, const json_t *secret, const char *prefix);
 
 /* --- the commands: each returns the exit code --- */
 int ctl_get(const char *socket, const char *name, const char *field);
@@ -90,7 +93,6 @@ int ctl_reload(const char *socket);
 int ctl_relogin(const char *socket, bool is_forced);
 int ctl_rotate(const char *socket, const char *name, bool wait); /* name NULL: all */
 int ctl_status(const char *socket, bool as_json, char *const *names); /* names: NULL-terminated; NULL: all */
-void ctl_status_screen(const json_t *status);
 int ctl_explain(const char *socket, const char *user, const char *pid, const char *name); /* each may be NULL; not both user and pid */
 int ctl_exec(const char *socket, char *const *args); /* what follows the word exec, NULL-terminated */
 

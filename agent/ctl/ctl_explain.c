@@ -4,8 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-#include "agent/ctl/ctl.h"
+#include "agent/ctl/ctl_status.h"
 #include "agent/ctl/ctl_who.h"
 #include "common/buf.h"
 #include "common/mem.h"
@@ -64,6 +65,11 @@ static void print_next(const json_t *secret)
         if (!cause && action && strcmp(action, "revoke") == 0 &&
             json_array_size(json_object_get(secret, "unrevoked")) > 0)
                 why = "a replaced lease has not been revoked yet";
+        if (action && isatty(STDOUT_FILENO)) {
+                if (strcmp(action, "wait for Vault") == 0) /* Its time is not that of the next attempt. */
+                        at = NULL;
+                action = ctl_screen_action(secret);
+        }
         if (at)
                 ctl_add_when(&when, at);
         ctl_print("  next: %s%s%s%s%s", action ? action : "?", at ? " " : "", buf_text(&when), why ? ": " : "",
@@ -214,6 +220,7 @@ static void print_secret(const json_t *secret, const struct ctl_who *who, const 
 {
         const char *expires = json_str(secret, "expires_at"), *serial = json_str(secret, "serial_number");
         cleanup_buf struct buf when = BUF_INIT;
+        cleanup_json json_t *leases = json_array();
         uint64_t kv_version;
 
         if (expires)
@@ -226,7 +233,8 @@ static void print_secret(const json_t *secret, const struct ctl_who *who, const 
                 ctl_print("  version in Vault: %" PRIu64, kv_version);
         print_next(secret);
         ctl_print_holders(secret);
-        ctl_print_unrevoked(secret, "  ");
+        ctl_add_unrevoked(leases, secret, "");
+        ctl_print_lines("  ", leases);
         print_rules(secret, who, unit);
         print_files(secret);
         print_credentials(secret);

@@ -78,19 +78,26 @@ void ctl_print(const char *fmt, ...)
         va_end(args);
 }
 
-/* A word is never broken, so that a path or an address can be copied. */
-void ctl_print_wrapped(const char *label, int indent, const char *text)
+void ctl_print_lines(const char *prefix, const json_t *lines)
 {
-        do {
-                size_t len = strcspn(text, " ");
+        for (size_t i = 0; i < json_array_size(lines); i++)
+                if (json_is_string(json_array_get(lines, i)))
+                        ctl_print("%s%s", prefix, json_string_value(json_array_get(lines, i)));
+}
 
-                for (size_t i = len; text[i] && ++i + (size_t)indent <= LINE_WIDTH;)
-                        if (text[i] == ' ' || !text[i])
-                                len = i;
-                ctl_print("%-*s%.*s", indent, label, (int)len, text);
+/* A word is never broken, so that a path or an address can be copied. */
+void ctl_print_wrapped(const char *text, int indent)
+{
+        for (int margin = 0; *text; margin = indent) {
+                size_t len = strnlen(text, (size_t)(indent - margin)); /* The first line's label stays with a word. */
+
+                len += strcspn(text + len, " ");
+                for (size_t i = len; text[i] && i + (size_t)margin < LINE_WIDTH; i++)
+                        if (text[i + 1] == ' ' || !text[i + 1])
+                                len = i + 1;
+                ctl_print("%*s%.*s", margin, "", (int)len, text);
                 text += len + strspn(text + len, " ");
-                label = "";
-        } while (*text);
+        }
 }
 
 /**
@@ -122,16 +129,20 @@ int ctl_fail(const char *fmt, ...)
         return CTL_FAILED;
 }
 
-/**
- * ctl_misuse() - says on stderr what is wrong with the command line
- * @what:   what is wrong
- * @detail: stands behind it; may be ""
- *
- * Return: CTL_MISUSE.
- */
-int ctl_misuse(const char *what, const char *detail)
+int ctl_misuse(const char *command, const char *fmt, ...)
 {
-        ctl_note("%s%s; see leasekeeper --help", what, detail);
+        va_list args;
+        char *mistake;
+
+        va_start(args, fmt);
+        if (vasprintf(&mistake, fmt, args) < 0)
+                mem_exhausted();
+        va_end(args);
+        if (command)
+                ctl_note("%s; see leasekeeper help %s", mistake, command);
+        else
+                ctl_note("%s; see leasekeeper --help", mistake);
+        free(mistake);
         return CTL_MISUSE;
 }
 

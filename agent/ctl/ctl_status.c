@@ -1,5 +1,5 @@
-/* agent/ctl/ctl_status.c: the command status: a table for people, the agent's own JSON for programs. */
-#include "agent/ctl/ctl.h"
+/* agent/ctl/ctl_status.c: the command status, and its text for a pipe or file, which must not change because scripts parse it. */
+#include "agent/ctl/ctl_status.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,19 +10,6 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/secret.h"
-
-enum { COLUMN_NAME, COLUMN_KIND, COLUMN_VERSION, COLUMN_STATE, COLUMN_EXPIRES, COLUMN_NEXT, COLUMN_HELD, COLUMNS };
-
-static const char *const titles[COLUMNS] = {"SECRET", "KIND", "VERSION", "STATE", "EXPIRES", "NEXT", "HELD BY"};
-
-struct row {
-        char *cells[COLUMNS];
-};
-
-static const char *or_dash(const char *text)
-{
-        return text && *text ? text : "-";
-}
 
 static char *when_text(const json_t *secret, const char *key)
 {
@@ -37,7 +24,7 @@ static char *next_text(const json_t *secret)
         struct buf b = BUF_INIT;
         const char *action = json_str(secret, "next_action"), *why = json_str(secret, "why");
 
-        buf_str(&b, or_dash(action));
+        buf_str(&b, ctl_or_dash(action));
         if (action && *action && json_str(secret, "next_action_at")) {
                 buf_char(&b, ' ');
                 ctl_add_when(&b, json_str(secret, "next_action_at"));
@@ -57,55 +44,20 @@ static char *held_text(const json_t *secret)
         return buf_take(&b);
 }
 
-static void fill_row(struct row *row, const json_t *secret)
+static void fill_row(char **cells, const json_t *secret, const json_t *status)
 {
         uint64_t version = 0;
 
-        row->cells[COLUMN_NAME] = mem_strdup(or_dash(json_str(secret, "name")));
-        row->cells[COLUMN_KIND] = mem_strdup(or_dash(json_str(secret, "kind")));
-        row->cells[COLUMN_VERSION] =
+        (void)status;
+        cells[COLUMN_VERSION] =
                 json_u64(secret, "version", &version) && version ? mem_printf("%" PRIu64, version) : mem_strdup("-");
-        row->cells[COLUMN_STATE] = mem_strdup(or_dash(json_str(secret, "state")));
-        row->cells[COLUMN_EXPIRES] = when_text(secret, "expires_at");
-        row->cells[COLUMN_NEXT] = next_text(secret);
-        row->cells[COLUMN_HELD] = held_text(secret);
+        cells[COLUMN_EXPIRES] = when_text(secret, "expires_at");
+        cells[COLUMN_NEXT] = next_text(secret);
+        cells[COLUMN_HELD] = held_text(secret);
 }
 
-static void print_row(const struct row *row, const size_t *widths)
-{
-        for (int c = 0; c < COLUMNS; c++) {
-                if (c == COLUMNS - 1)
-                        printf("%s\n", row->cells[c]);
-                else
-                        printf("%-*s  ", (int)widths[c], row->cells[c]);
-        }
-}
-
-static void print_table(const json_t *secrets)
-{
-        size_t len = json_array_size(secrets), widths[COLUMNS] = {0};
-        cleanup_free struct row *rows = mem_array(len + 1, sizeof(*rows));
-
-        for (int c = 0; c < COLUMNS; c++)
-                rows[0].cells[c] = mem_strdup(titles[c]);
-        for (size_t i = 0; i < len; i++)
-                fill_row(&rows[i + 1], json_array_get(secrets, i));
-        for (size_t i = 0; i <= len; i++) {
-                for (int c = 0; c < COLUMNS; c++) {
-                        char *escaped = ctl_escape(rows[i].cells[c]);
-                        size_t width = strlen(escaped);
-
-                        mem_free(rows[i].cells[c]);
-                        rows[i].cells[c] = escaped;
-                        widths[c] = width > widths[c] ? width : widths[c];
-                }
-        }
-        for (size_t i = 0; i <= len; i++) {
-                print_row(&rows[i], widths);
-                for (int c = 0; c < COLUMNS; c++)
-                        mem_free(rows[i].cells[c]);
-        }
-}
+static const struct ctl_layout layout = {
+        {"SECRET", "KIND", "VERSION", "STATE", "EXPIRES", "NEXT", "HELD BY"}, fill_row, NULL};
 
 /* "vault: address https://..., sealed false": whatever plain values the agent tells. */
 static void print_values(const char *title, json_t *values)
@@ -129,75 +81,63 @@ static void print_values(const char *title, json_t *values)
         ctl_print("%s%s", title, buf_text(&line));
 }
 
-static void print_troubles(const json_t *status)
-{
-        json_t *item;
-        size_t i;
-
-        json_array_foreach (json_object_get(status, "secrets"), i, item) {
-                cleanup_free char *prefix = mem_printf("%s: ", or_dash(json_str(item, "name")));
-                const char *error = json_str(item, "last_error");
-
-                if (error && *error)
-                        ctl_print("%s%s", prefix, error);
-                ctl_print_unrevoked(item, prefix);
-        }
-        json_array_foreach (json_object_get(status, "leaving_secrets"), i, item) {
-                cleanup_free char *prefix = mem_printf("%s (removed): ", or_dash(json_str(item, "name")));
-
-                ctl_print_unrevoked(item, prefix);
-        }
-        json_array_foreach (json_object_get(status, "warnings"), i, item) {
-                if (json_is_string(item))
-                        ctl_print("! %s", json_string_value(item));
-        }
-}
-
 static void print_health(const json_t *health)
 {
         json_t *item;
         size_t i;
 
-        ctl_print("health: %s", or_dash(json_str(health, "status")));
+        ctl_print("health: %s", ctl_or_dash(json_str(health, "status")));
         json_array_foreach (json_object_get(health, "reasons"), i, item) {
-                ctl_print("  %s", or_dash(json_string_value(item)));
+                ctl_print("  %s", ctl_or_dash(json_string_value(item)));
         }
 }
 
 static void print_status(const json_t *status)
 {
+        cleanup_json json_t *notes = ctl_status_notes(status, &layout);
         struct buf up = BUF_INIT;
         uint64_t uptime_s = 0;
 
         (void)json_u64(status, "uptime_s", &uptime_s);
         ctl_add_duration(&up, uptime_s * USEC_PER_SEC);
-        ctl_print("leasekeeperd %s, up %s", or_dash(json_str(status, "version")), buf_text(&up));
+        ctl_print("leasekeeperd %s, up %s", ctl_or_dash(json_str(status, "version")), buf_text(&up));
         buf_done(&up);
         print_health(json_object_get(status, "health"));
         print_values("vault", json_object_get(status, "vault"));
         print_values("token", json_object_get(status, "token"));
         print_values("kernel", json_object_get(status, "kernel"));
         putchar('\n');
-        print_table(json_object_get(status, "secrets"));
-        print_troubles(status);
+        ctl_status_table(status, &layout);
+        ctl_print_lines("", notes);
+}
+
+/* Return: whether the list has a secret of this name. */
+static bool add_named(json_t *selected, const json_t *secrets, const char *name)
+{
+        size_t i, len = json_array_size(selected);
+        json_t *secret;
+
+        json_array_foreach (secrets, i, secret)
+                if (strcmp(ctl_or_dash(json_str(secret, "name")), name) == 0)
+                        json_array_append(selected, secret);
+        return json_array_size(selected) > len;
 }
 
 /* Keep only the named secrets. Health and the warnings still describe the whole agent. Return: exit code. */
 static int select_secrets(json_t *status, char *const *names)
 {
-        json_t *selected = json_array(), *secret;
+        json_t *current = json_array(), *removed = json_array();
         int code = CTL_DONE;
 
         for (; *names; names++) {
-                size_t i, len = json_array_size(selected);
+                bool is_current = add_named(current, json_object_get(status, "secrets"), *names);
+                bool is_removed = add_named(removed, json_object_get(status, "leaving_secrets"), *names);
 
-                json_array_foreach (json_object_get(status, "secrets"), i, secret)
-                        if (strcmp(or_dash(json_str(secret, "name")), *names) == 0)
-                                json_array_append(selected, secret);
-                if (json_array_size(selected) == len)
+                if (!is_current && !is_removed)
                         code = ctl_fail("%s: no such secret; \"leasekeeper status\" lists them", *names);
         }
-        json_object_set_new(status, "secrets", selected);
+        json_object_set_new(status, "secrets", current);
+        json_object_set_new(status, "leaving_secrets", removed);
         return code;
 }
 

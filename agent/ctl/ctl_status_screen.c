@@ -1,24 +1,17 @@
 /* agent/ctl/ctl_status_screen.c: the status as a terminal shows it. A pipe gets the text of ctl_status.c, which scripts parse. */
-#include "agent/ctl/ctl.h"
+#include "agent/ctl/ctl_status.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/buf.h"
 #include "common/clock.h"
 #include "common/mem.h"
 
 #define RED    "\033[1;31m"
 #define GREEN  "\033[32m"
 #define YELLOW "\033[33m"
-#define PLAIN  "\033[0m"
-
-/* A script under "ssh -t" may rely on "health: ok", "(old)", and on the state being the fourth word. */
-enum { COLUMN_NAME, COLUMN_KIND, COLUMN_AGE, COLUMN_STATE, COLUMN_EXPIRES, COLUMN_NEXT, COLUMNS };
-
-static const char *const titles[COLUMNS] = {"SECRET", "KIND", "AGE", "STATE", "EXPIRES", "NEXT"};
 
 /* A word of the JSON, and what is shown for it. The last entry is empty. */
 struct phrase {
@@ -33,7 +26,6 @@ static const struct phrase actions[] = {{"mint", "replace"},
                                         {"lose", "withdraw"},
                                         {"wait for Vault", "waiting for Vault"},
                                         {"wait for the mint budget", "rate limit ends"},
-                                        {"wait", "waiting"},
                                         {0}};
 
 /* A valid secret has no colour, so that the others stand out. */
@@ -44,15 +36,6 @@ static const struct phrase colours[] = {{"ok", GREEN},
                                         {"degraded", YELLOW},
                                         {"failing", RED},
                                         {0}};
-
-struct row {
-        char *cells[COLUMNS];
-};
-
-static const char *or_dash(const char *text)
-{
-        return text && *text ? text : "-";
-}
 
 static const char *translate(const struct phrase *phrases, const char *word, const char *otherwise)
 {
@@ -70,9 +53,11 @@ static const char *colour_of(const char *state)
         return translate(colours, state, "");
 }
 
-static void print_message(const char *label, const char *text)
+static void print_item(const char *text)
 {
-        ctl_print_wrapped(label, (int)strlen(label), text);
+        cleanup_free char *line = mem_printf("      - %s", text);
+
+        ctl_print_wrapped(line, 8);
 }
 
 /* Return: new: a duration as one word, rounded down. */
@@ -82,8 +67,9 @@ static char *span_text(const char *prefix, uint64_t s)
                 return mem_printf("%s%" PRIu64 "s", prefix, s);
         if (s < 2 * 3600)
                 return mem_printf("%s%" PRIu64 "min", prefix, s / 60);
-        return s < 2 * 86400 ? mem_printf("%s%" PRIu64 "h", prefix, s / 3600)
-                             : mem_printf("%s%" PRIu64 "d", prefix, s / 86400);
+        if (s < 2 * 86400)
+                return mem_printf("%s%" PRIu64 "h", prefix, s / 3600);
+        return mem_printf("%s%" PRIu64 "d", prefix, s / 86400);
 }
 
 /* Return: new: "in 5min", or `passed` if that time has come; the age if `passed` is NULL; "-" if there is no time. */
@@ -91,139 +77,117 @@ static char *time_text(const json_t *object, const char *key, const char *passed
 {
         uint64_t now = clock_realtime_usec(), when;
 
-        if (clock_parse_rfc3339(or_dash(json_str(object, key)), &when) < 0)
+        if (clock_parse_rfc3339(ctl_or_dash(json_str(object, key)), &when) < 0)
                 return mem_strdup("-");
         if (!passed)
                 return span_text("", now > when ? (now - when) / USEC_PER_SEC : 0);
         return when > now ? span_text("in ", (when - now) / USEC_PER_SEC) : mem_strdup(passed);
 }
 
+const char *ctl_screen_action(const json_t *secret)
+{
+        const char *action = ctl_or_dash(json_str(secret, "next_action"));
+
+        if (strcmp(action, "mint") == 0 && !json_str(secret, "issued_at"))
+                return "request";
+        if (strcmp(action, "look-up") == 0 && json_str(secret, "serial_number"))
+                return "check revocation";
+        return translate(actions, action, action);
+}
+
 static char *next_text(const json_t *secret, bool needs_login)
 {
-        const char *action = or_dash(json_str(secret, "next_action")), *text = translate(actions, action, action);
         cleanup_free char *when = time_text(secret, "next_action_at", "now");
+        const char *text = ctl_screen_action(secret);
 
-        if (strcmp(action, "wait for Vault") == 0) /* Its time is a deadline of the secret, not the next attempt. */
+        /* The time of this action is a deadline of the secret, not the next attempt. */
+        if (strcmp(ctl_or_dash(json_str(secret, "next_action")), "wait for Vault") == 0)
                 return mem_strdup(needs_login ? "waiting for a login" : text);
-        if (strcmp(action, "mint") == 0 && !json_str(secret, "issued_at"))
-                text = "request";
         return json_str(secret, "next_action_at") ? mem_printf("%s %s", text, when) : mem_strdup(text);
 }
 
-static void fill_row(struct row *row, const json_t *secret, bool needs_login)
+static void fill_row(char **cells, const json_t *secret, const json_t *status)
 {
-        row->cells[COLUMN_NAME] = mem_strdup(or_dash(json_str(secret, "name")));
-        row->cells[COLUMN_KIND] = mem_strdup(or_dash(json_str(secret, "kind")));
-        row->cells[COLUMN_AGE] = time_text(secret, "issued_at", NULL);
-        row->cells[COLUMN_STATE] = mem_strdup(or_dash(json_str(secret, "state")));
-        row->cells[COLUMN_EXPIRES] = time_text(secret, "expires_at", "expired");
-        row->cells[COLUMN_NEXT] = next_text(secret, needs_login);
+        bool needs_login = json_flag(json_object_get(status, "vault"), "reachable") &&
+                           !json_flag(json_object_get(status, "token"), "valid");
+
+        cells[COLUMN_VERSION] = time_text(secret, "issued_at", NULL);
+        cells[COLUMN_EXPIRES] = time_text(secret, "expires_at", "expired");
+        cells[COLUMN_NEXT] = next_text(secret, needs_login);
 }
 
-static void print_row(const struct row *row, const size_t *widths)
+static const struct ctl_layout layout = {{"SECRET", "KIND", "AGE", "STATE", "EXPIRES", "NEXT"}, fill_row, colour_of};
+
+/* During an outage, other errors end with the connection's error, which is shown under "vault". Return: new. */
+static char *without_outage(const char *text, const json_t *vault)
 {
-        for (int c = 0; c < COLUMNS - 1; c++) {
-                const char *colour = c == COLUMN_STATE ? colour_of(row->cells[c]) : "";
-
-                printf("%s%-*s%s  ", colour, (int)widths[c], row->cells[c], *colour ? PLAIN : "");
-        }
-        puts(row->cells[COLUMNS - 1]);
-}
-
-static void print_table(const json_t *secrets, bool needs_login)
-{
-        size_t len = json_array_size(secrets), widths[COLUMNS] = {0};
-        cleanup_free struct row *rows = mem_array(len + 1, sizeof(*rows));
-
-        for (int c = 0; c < COLUMNS; c++)
-                rows[0].cells[c] = mem_strdup(titles[c]);
-        for (size_t i = 0; i < len; i++)
-                fill_row(&rows[i + 1], json_array_get(secrets, i), needs_login);
-        for (size_t i = 0; i <= len; i++) {
-                for (int c = 0; c < COLUMNS; c++) {
-                        char *escaped = ctl_escape(rows[i].cells[c]);
-                        size_t width = strlen(escaped);
-
-                        mem_free(rows[i].cells[c]);
-                        rows[i].cells[c] = escaped;
-                        widths[c] = width > widths[c] ? width : widths[c];
-                }
-        }
-        for (size_t i = 0; i <= len; i++) {
-                print_row(&rows[i], widths);
-                for (int c = 0; c < COLUMNS; c++)
-                        mem_free(rows[i].cells[c]);
-        }
-}
-
-/* During an outage, the errors of the secrets and the login end with the connection's error, which is shown under "vault". */
-static void print_error(const char *label, const char *text, const json_t *vault)
-{
-        cleanup_free char *address = mem_printf(": %s: ", or_dash(json_str(vault, "address")));
+        cleanup_free char *address = mem_printf(": %s: ", ctl_or_dash(json_str(vault, "address")));
         const char *error = json_str(vault, "error"), *cause = NULL;
-        cleanup_free char *shorter = NULL;
 
         if (error && *error && !json_flag(vault, "reachable"))
                 cause = strstr(text, address) ? strstr(text, address) + 2 : strstr(text, error);
-        shorter = cause ? mem_printf("%.*sVault is unavailable", (int)(cause - text), text) : NULL;
-        print_message(label, shorter ? shorter : text);
+        return cause ? mem_printf("%.*sVault is unavailable", (int)(cause - text), text) : mem_strdup(text);
 }
 
 /* Health names only 20 secrets, and only the required ones while it is failing. */
-static bool is_health_reason(const json_t *status, const char *text)
+static bool is_in_health(const json_t *status, const json_t *secret, const char *error)
 {
+        cleanup_free char *prefix = mem_printf("%s: ", ctl_or_dash(json_str(secret, "name")));
         json_t *item;
         size_t i;
 
-        json_array_foreach (json_object_get(json_object_get(status, "health"), "reasons"), i, item)
-                if (strcmp(or_dash(json_string_value(item)), text) == 0)
+        json_array_foreach (json_object_get(json_object_get(status, "health"), "reasons"), i, item) {
+                const char *reason = ctl_or_dash(json_string_value(item));
+
+                if (error && strncmp(reason, prefix, strlen(prefix)) == 0 && strstr(reason, error))
                         return true;
+        }
         return false;
 }
 
-static void print_troubles(const json_t *status)
+static void remove_repeated_errors(json_t *status, const char *list)
 {
-        json_t *item;
-        size_t i;
+        json_t *secret, *lease;
+        size_t i, j;
 
-        json_array_foreach (json_object_get(status, "secrets"), i, item) {
-                cleanup_free char *prefix = mem_printf("%s: ", or_dash(json_str(item, "name")));
-                const char *error = json_str(item, "last_error");
-                cleanup_free char *line = error && *error ? mem_printf("%s%s", prefix, error) : NULL;
-                cleanup_buf struct buf holders = BUF_INIT;
-
-                if (line && !is_health_reason(status, line))
-                        print_error("", line, json_object_get(status, "vault"));
-                ctl_add_holders(&holders, item);
-                if (strcmp(buf_text(&holders), "-") != 0)
-                        ctl_print("%sheld by %s", prefix, buf_text(&holders));
-                ctl_print_unrevoked(item, prefix);
-        }
-        json_array_foreach (json_object_get(status, "leaving_secrets"), i, item) {
-                cleanup_free char *prefix = mem_printf("%s (removed): ", or_dash(json_str(item, "name")));
-
-                ctl_print_unrevoked(item, prefix);
-        }
-        json_array_foreach (json_object_get(status, "warnings"), i, item) {
-                if (json_is_string(item))
-                        print_message("! ", json_string_value(item));
+        json_array_foreach (json_object_get(status, list), i, secret) {
+                if (is_in_health(status, secret, json_str(secret, "last_error")))
+                        json_object_del(secret, "last_error");
+                json_array_foreach (json_object_get(secret, "unrevoked"), j, lease)
+                        if (is_in_health(status, secret, json_str(lease, "error")))
+                                json_object_set_new(lease, "error", json_string("see the error above"));
         }
 }
 
+static void print_notes(const json_t *status)
+{
+        cleanup_json json_t *notes = ctl_status_notes(status, &layout);
+        json_t *note;
+        size_t i;
+
+        json_array_foreach (notes, i, note) {
+                cleanup_free char *line = without_outage(json_string_value(note), json_object_get(status, "vault"));
+
+                ctl_print_wrapped(line, 2);
+        }
+}
+
+/* A script under "ssh -t" may search for "health: ok", so no escape sequence interrupts it. */
 static void print_health(const json_t *health, const json_t *vault)
 {
-        cleanup_free char *state = ctl_escape(or_dash(json_str(health, "status")));
-        cleanup_free char *outage = mem_printf("Vault: %s", or_dash(json_str(vault, "error")));
+        cleanup_free char *state = ctl_escape(ctl_or_dash(json_str(health, "status")));
+        cleanup_free char *outage = mem_printf("Vault: %s", ctl_or_dash(json_str(vault, "error")));
         const char *colour = colour_of(state);
         json_t *item;
         size_t i;
 
-        printf("%shealth: %s%s\n", colour, state, *colour ? PLAIN : "");
+        printf("%shealth: %s%s\n", colour, state, *colour ? COLOUR_RESET : "");
         json_array_foreach (json_object_get(health, "reasons"), i, item) {
-                const char *reason = or_dash(json_string_value(item));
+                const char *reason = ctl_or_dash(json_string_value(item));
+                cleanup_free char *text = without_outage(reason, vault);
 
                 if (strcmp(reason, outage) != 0)
-                        print_error("      - ", reason, vault);
+                        print_item(text);
         }
 }
 
@@ -232,10 +196,10 @@ static void print_vault(const json_t *vault)
         const json_t *skew = json_object_get(vault, "clock_skew_seconds");
         const char *error = json_str(vault, "error");
 
-        ctl_print("vault:  %s, %s", or_dash(json_str(vault, "address")),
+        ctl_print("vault:  %s, %s", ctl_or_dash(json_str(vault, "address")),
                   json_flag(vault, "reachable") ? "reachable" : "unavailable");
         if (error && *error)
-                print_message("      - ", error);
+                print_item(error);
         if (skew)
                 ctl_print("      - its clock differs from this host's by %+.0fs", json_number_value(skew));
 }
@@ -246,13 +210,13 @@ static void print_login(const json_t *token)
         cleanup_free char *when = time_text(token, "expires_at", "now");
         bool is_valid = json_flag(token, "valid"), expires = json_str(token, "expires_at");
 
-        ctl_print("login:  %s, %s", or_dash(json_str(token, "method")), is_valid ? "logged in" : "not logged in");
+        ctl_print("login:  %s, %s", ctl_or_dash(json_str(token, "method")), is_valid ? "logged in" : "not logged in");
         if (is_valid)
                 ctl_print("token:  %s %s%s, accessor %s", expires ? "expires" : "does not", expires ? when : "expire",
-                          json_flag(token, "renewable") ? ", renewable" : "", or_dash(json_str(token, "accessor")));
+                          json_flag(token, "renewable") ? ", renewable" : "", ctl_or_dash(json_str(token, "accessor")));
 }
 
-void ctl_status_screen(const json_t *status)
+void ctl_status_screen(json_t *status)
 {
         const json_t *vault = json_object_get(status, "vault"), *token = json_object_get(status, "token");
         cleanup_free char *up = span_text("up ", (uint64_t)json_integer_value(json_object_get(status, "uptime_s")));
@@ -260,9 +224,11 @@ void ctl_status_screen(const json_t *status)
         print_health(json_object_get(status, "health"), vault);
         print_vault(vault);
         print_login(token);
-        ctl_print("agent:  leasekeeperd %s, %s, PID %d", or_dash(json_str(status, "version")), up,
+        ctl_print("agent:  leasekeeperd %s, %s, PID %d", ctl_or_dash(json_str(status, "version")), up,
                   (int)json_integer_value(json_object_get(status, "pid")));
         putchar('\n');
-        print_table(json_object_get(status, "secrets"), json_flag(vault, "reachable") && !json_flag(token, "valid"));
-        print_troubles(status);
+        ctl_status_table(status, &layout);
+        remove_repeated_errors(status, "secrets");
+        remove_repeated_errors(status, "leaving_secrets");
+        print_notes(status);
 }

@@ -51,8 +51,8 @@ int ctl_exec(const char *socket, char *const *args)
 {
         struct exec_options options;
         cleanup_free char *error = NULL;
-        int code =
-                exec_options_read(args, &options, &error) < 0 ? ctl_misuse(error, "") : run_program(socket, &options);
+        int code = exec_options_read(args, &options, &error) < 0 ? ctl_misuse("exec", "%s", error)
+                                                                 : run_program(socket, &options);
 
         exec_options_done(&options);
         return code;

@@ -320,6 +320,12 @@ static uint64_t start_deadline_usec(const struct supervisor *s)
         return s->has_started || s->is_stopping || s->options->start_timeout_usec == 0 ? USEC_NEVER : s->start_usec;
 }
 
+static void check_start_deadline(struct supervisor *s)
+{
+        if (clock_boottime_usec() >= start_deadline_usec(s))
+                fail(s, ctl_fail("the secrets did not arrive within -start-timeout; %s was not started", s->program));
+}
+
 static void do_what_is_due(struct supervisor *s)
 {
         struct exec_watch *watch = s->context->watch;
@@ -335,14 +341,14 @@ static void do_what_is_due(struct supervisor *s)
                 step = exec_switch_next(&s->plan, &facts, now);
                 take_step(s, step, now);
         } while (step != EXEC_WAIT);
-        if (now >= start_deadline_usec(s))
-                fail(s, ctl_fail("the secrets did not arrive within -start-timeout; %s was not started", s->program));
+        check_start_deadline(s);
         settle_probes(s);
         s->report_usec = exec_watch_report(watch, (s->plan.failures > 0 || s->plan.is_late) && !s->is_stopping);
         if (exec_switch_needs_holds(&s->plan, s->is_stopping))
                 exec_watch_draining(watch);
         else if (waits_for_secrets(s))
                 exec_watch_waiting(watch);
+        check_start_deadline(s); /* A frozen agent blocks that call, and could block the next one too. */
 }
 
 /* --- signals --- */

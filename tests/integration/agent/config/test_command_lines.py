@@ -1,6 +1,7 @@
 """Wrong command lines: each program names what is wrong, ends with 2 and has done nothing. No server is needed."""
 
 import os
+import socket
 import subprocess
 
 import pytest
@@ -29,16 +30,20 @@ WRONG = {
         (["-socket=/" + "a" * 107, "status"], "the socket path is longer than 107 bytes"),
         (["stauts"], 'did you mean "status"?'),
         (["-socket", "/a", "status", "-socket", "/b"], "-socket is given twice"),
-        (["status", "db", "-json"], "exclude each other"),
-        (["get"], "an argument is missing; usage: leasekeeper get NAME [FIELD]"),
+        (["status", "db", "-json"], "-json cannot be combined with the name of a secret"),
+        (["get"], "get requires the name of a secret"),
         (["get", "db", "user", "password"], "unexpected argument password"),
-        (["watch"], "an argument is missing"),
-        (["rotate", "-now"], "unknown option -now; usage: leasekeeper rotate [-no-wait]"),
+        (["watch"], "watch requires the name of a secret"),
+        (["rotate", "-now"], "unknown option -now"),
         (["reload", "db"], "unexpected argument db"),
         (["health", "db"], "unexpected argument db"),
         (["explain", "-user"], "-user requires a value"),
-        (["explain", "-user", "root", "-pid", "1"], "exclude each other"),
+        (["explain", "-user", "root", "-pid", "1"], "-user cannot be combined with -pid"),
         (["exec", "-env-all", "db"], "exec requires -- followed by a program"),
+        (["exec", "-start-timeout", "0"], "-start-timeout takes a duration above 0"),
+        (["exec", "-start-timeout", "soon"], "-start-timeout takes a duration above 0"),
+        (["-json", "status"], "unknown option -json before the command; see leasekeeper --help"),
+        (["help", "rotaet"], 'did you mean "rotate"?'),
     ],
     "notesd": [
         (["--listen"], "--listen"),
@@ -59,6 +64,19 @@ def test_a_wrong_command_line_is_named(program, words, says):
     ran = run(program, *words)
     assert (ran.returncode, ran.stdout) == (2, "")
     assert ran.stderr.startswith(f"{program}: ") and says in ran.stderr
+
+
+@pytest.mark.parametrize("line", ["rotate db -now", "rotate db -socket=/none", "reload now", "relogin -force=no", "health -s",
+                                  "status db -json", "get", "exec -env-all db true"])
+def test_usage_error_names_the_help_of_its_command_and_sends_nothing(tmp_path_factory, line):
+    path, words = str(tmp_path_factory.mktemp("cli") / "sock"), line.split()
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as listener:
+        listener.bind(path)
+        listener.listen()
+        ran = run("leasekeeper", "-socket", path, *words)
+        assert ran.returncode == 2 and ran.stderr.endswith(f"; see leasekeeper help {words[0]}\n")
+        with pytest.raises(BlockingIOError):
+            listener.accept()
 
 
 @pytest.mark.parametrize("words", (["status"], ["get", "db"], ["watch", "db"], ["explain", "db"], ["rotate"], ["reload"], ["health"]))

@@ -393,7 +393,7 @@ def test_errors_come_before_the_start(service):
     assert service.exit_status() == 127
     assert service.process.log_text().splitlines() == [
         f"leasekeeper: -relay 127.0.0.1:{service.port}: Address already in use",
-        "leasekeeper: -overlap takes /PATH, HOST/PATH or port, not health; see leasekeeper --help",
+        "leasekeeper: -overlap takes /PATH, HOST/PATH or port, not health; see leasekeeper help exec",
         "leasekeeper: db: the variable PORT would also be set by -relay; the program was not started",
         "leasekeeper: /no/such cannot be run: No such file or directory"]
     assert not service.starts()

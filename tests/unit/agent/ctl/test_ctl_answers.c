@@ -36,6 +36,12 @@ static int health(struct world *w, const char *socket)
         return ctl_health(socket, false);
 }
 
+static int strict_health(struct world *w, const char *socket)
+{
+        (void)w;
+        return ctl_health(socket, true);
+}
+
 static int reload(struct world *w, const char *socket)
 {
         (void)w;
@@ -106,6 +112,16 @@ static const struct {
         {explain, HEAD("200", "3") "{x}", CTL_FAILED, "", "the agent's response is not valid JSON: "},
         {health, HEAD("503", "0"), CTL_FAILED, "unknown\n", ""},
         {health, HEAD("503", "9") "{}", CTL_FAILED, "", "the response is truncated"},
+        {health, HEAD("200", "49") "{\"status\":\"ok\",\"expiring\":[\"issuer\",\"secret_id\"]}", CTL_DONE, "ok\n", ""},
+        {strict_health, HEAD("200", "49") "{\"status\":\"ok\",\"expiring\":[\"issuer\",\"secret_id\"]}", CTL_FAILED,
+         "ok\n  expiring: issuer\n  expiring: secret_id\n", ""},
+        /* An agent of 1.1.0 sends only the status and the reasons. */
+        {strict_health, HEAD("200", "46") "{\"status\":\"ok\",\"reasons\":[\"restart required\"]}", CTL_DONE, "", ""},
+        {strict_health, HEAD("200", "45") "{\"status\":\"degraded\",\"reasons\":[\"db: stale\"]}", CTL_FAILED,
+         "degraded\n  db: stale\n", ""},
+        {strict_health, HEAD("503", "34") "{\"status\":\"starting\",\"reasons\":[]}", CTL_FAILED, "starting\n", ""},
+        {strict_health, HEAD("200", "2") "{}", CTL_FAILED, "", "HTTP status 200"},
+        {strict_health, HEAD("429", "19") "{\"errors\":[\"busy\"]}", CTL_FAILED, "", "leasekeeper: busy\n"},
         {rotate, HEAD("200", "14") "{\"secrets\":{}}", CTL_FAILED, "", "the agent returned HTTP status 200"},
         {get_field, HEAD("200", "0"), CTL_FAILED, "", "db has no field password; it has: \n"},
         {get_field, HEAD("200", "10") "{\"data\":7}", CTL_FAILED, "", "db has no field password; it has: \n"},

@@ -695,9 +695,10 @@ static void without_its_right_or_its_field_nothing_is_started(void **state)
                 w, CTL_FAILED, "",
                 "leasekeeper: db: there is no field port (it has: username, password); the program was not started\n",
                 "-env", "A=db.port", "--", "echo", "x");
-        assert_exec(w, CTL_MISUSE, "",
-                    "leasekeeper: exec requires at least one -env, -env-all or -env-format; see leasekeeper --help\n",
-                    "--", "echo", "x");
+        assert_exec(
+                w, CTL_MISUSE, "",
+                "leasekeeper: exec requires at least one -env, -env-all or -env-format; see leasekeeper help exec\n",
+                "--", "echo", "x");
 }
 
 static void agent_and_secret_are_waited_for(void **state)
