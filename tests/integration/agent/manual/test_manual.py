@@ -7,10 +7,11 @@ import sys
 
 import pytest
 
-from manual import check_step, code_of, tutorial_steps
+from cli import on_terminal
+from manual import check_step, code_of, shell_steps, tutorial_steps
 from servers import Process, free_port
 from stand import TOP
-from tutorial_reader import install_into, new_reader
+from tutorial_reader import WITHOUT_SYSTEMD, install_into, new_reader
 
 
 @pytest.fixture(scope="module")
@@ -61,11 +62,32 @@ http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler)
 """
 
 
-@pytest.mark.vault
-def test_readme_server_runs_after_getting_started_and_follows_a_rotation(reader):
+def follow_getting_started(reader):
     (reader.home / ".vault-token").write_text(reader.env.pop("VAULT_TOKEN"))
     page = pathlib.Path(TOP, "docs/GETTING-STARTED.md").read_text()
     reader.follow(tutorial_steps(page[page.index("\n## 1. "):page.index("\n## 5. ")]))
+
+
+def without_variable_parts(text):
+    """Mask what differs between runs, hosts and releases. The widths of the columns depend on those parts."""
+    text = re.sub(r"^! .*swap.*\n(?:  .*\n)*", "", text, flags=re.M)
+    text = re.sub(r"https://[^,]+|(?<=accessor )\S+|(?<=leasekeeperd )[^,]+|\d+(?:s|min)?", "*", text)
+    return [line.split() for line in text.splitlines()]
+
+
+@pytest.mark.vault
+def test_readme_transcript_is_what_a_terminal_shows(reader):
+    follow_getting_started(reader)
+    steps = shell_steps(f"```console\n{code_of('README.md', '$ leasekeeper status')}```")
+    assert [re.search(r"leasekeeper (\w+)", script)[1] for script, _ in steps] == ["status", "get", "rotate"]
+    for script, expected in steps:
+        shown = on_terminal(["bash", "-c", WITHOUT_SYSTEMD + script], **reader.env)
+        assert without_variable_parts(shown) == without_variable_parts(expected), shown
+
+
+@pytest.mark.vault
+def test_readme_server_runs_after_getting_started_and_follows_a_rotation(reader):
+    follow_getting_started(reader)
     assert reader.localize(code_of("README.md", 'secret "db"')) in (reader.home / "etc/agent.hcl").read_text()
     (reader.home / "server").write_text(f"#!{sys.executable}{README_SERVER}")
     (reader.home / "server").chmod(0o755)
