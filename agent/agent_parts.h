@@ -5,8 +5,8 @@
 #include <stdint.h>
 
 #include "agent/agent.h"
-#include "common/expiry.h"
 #include "common/clock.h"
+#include "common/expiry.h"
 #include "common/json/json.h"
 
 #define AGENT_SETTLE_USEC (2 * USEC_PER_SEC) /* after a start or a reload all is there: memory is given back before the first connection */
@@ -36,6 +36,7 @@ struct agent_expiry { /* agent_expiry.c; the times are wall clock times */
         struct expiry tls;
         uint64_t seen_usec, hold_usec; /* When a connection last showed tls, and until when a later date is ignored. */
         uint64_t connect_usec;         /* When to connect only to see Vault's certificate. */
+        bool was_denied;               /* At the last check, the lookup of the secret ID was denied. */
 };
 
 /* The phase only moves forward, and may skip steps. */
@@ -98,9 +99,10 @@ void agent_control_set(struct agent *a); /* answers what comes from below the se
 
 /* --- agent_expiry.c --- */
 void agent_expiry_begin(struct agent *a);
-void agent_expiry_check(void *agent);
+uint64_t agent_expiry_log(struct agent *a); /* Logs the warnings that are due. Returns the time until the next check. */
+void agent_expiry_check_by(uint64_t wall_usec, void *agent);
 void agent_expiry_changed(void *agent); /* A date, or the wall clock, has changed. */
-void agent_expiry_on_tls(const struct expiry *limit, void *agent);
+void agent_expiry_on_tls(const struct expiry *seen, void *agent);
 void agent_expiry_on_reload(struct agent *a);
 void agent_expiry_warn(const struct agent *a, json_t *lines, bool tells_all); /* Without tells_all: only the kinds. */
 

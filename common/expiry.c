@@ -1,13 +1,14 @@
 /* common/expiry.c: when to warn of an expiry that only an operator can prevent. */
 #include "common/expiry.h"
 
+#include <openssl/err.h>
 #include <openssl/x509.h>
 
 #include "common/clock.h"
 
 #define DAY_USEC (86400 * USEC_PER_SEC)
 
-/* Only programs renew every week, and they do so before the last tenth of a lifetime. */
+/* Whatever lasts a week or less is renewed by a program, so it gets no notice. */
 struct expiry expiry_plan(uint64_t begin_usec, uint64_t end_usec)
 {
         uint64_t life_usec = end_usec > begin_usec ? end_usec - begin_usec : 0;
@@ -27,13 +28,22 @@ static uint64_t usec_of(const ASN1_TIME *t)
 
 struct expiry expiry_read(const X509 *cert)
 {
-        BIO *text = cert ? BIO_new(BIO_s_mem()) : NULL;
-        struct expiry e = {0};
+        struct expiry e;
+        BIO *text;
 
-        if (cert)
-                e = expiry_plan(usec_of(X509_get0_notBefore(cert)), usec_of(X509_get0_notAfter(cert)));
+        if (!cert)
+                return (struct expiry){0};
+        (void)ERR_set_mark(); /* An error that stayed in the queue would fail the TLS connection. */
+        e = expiry_plan(usec_of(X509_get0_notBefore(cert)), usec_of(X509_get0_notAfter(cert)));
+        text = BIO_new(BIO_s_mem());
         if (text && X509_NAME_print_ex(text, X509_get_subject_name(cert), 0, XN_FLAG_RFC2253) > 0)
                 (void)BIO_read(text, e.subject, sizeof(e.subject) - 1);
         BIO_free(text);
+        (void)ERR_pop_to_mark();
         return e;
+}
+
+bool expiry_limits(const struct expiry *ca, const struct expiry *issued)
+{
+        return ca->due_usec == issued->due_usec ? ca->end_usec <= issued->end_usec : ca->due_usec < issued->due_usec;
 }

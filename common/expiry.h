@@ -2,6 +2,7 @@
 #ifndef COMMON_EXPIRY_H
 #define COMMON_EXPIRY_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct x509_st; /* X509 */
@@ -14,5 +15,7 @@ struct expiry {
 
 struct expiry expiry_plan(uint64_t begin_usec, uint64_t end_usec);
 struct expiry expiry_read(const struct x509_st *cert); /* All zero for NULL. */
+/* Is a CA due no later than what it has signed? The CA wins a tie, because Vault shortens an intermediate to fit its root. */
+bool expiry_limits(const struct expiry *ca, const struct expiry *issued);
 
 #endif

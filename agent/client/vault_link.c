@@ -190,10 +190,8 @@ static void count(struct vault_link *link, enum vault_op op, long status, uint64
         metric_observe(link->durations, (double)took_usec / 1e6);
 }
 
-static void learn_tls(const struct http_client_reply *http, void *arg)
+static void learn_tls(const struct http_client_reply *http, const struct vault_link *link)
 {
-        const struct vault_link *link = arg;
-
         if (http->tls && link->on_tls)
                 link->on_tls(http->tls, link->on_tls_arg);
 }
@@ -722,11 +720,17 @@ void vault_link_on_tls(struct vault_link *link, void (*fn)(const struct expiry *
         link->on_tls_arg = arg;
 }
 
+static void on_connected(const struct http_client_reply *http, void *link)
+{
+        count(link, VAULT_HEALTH, http->status, http->took_usec);
+        learn_tls(http, link);
+}
+
 void vault_link_connect(struct vault_link *link)
 {
         static const struct http_client_request request = {.method = "GET", .path = "/v1/sys/health", .is_alone = true};
 
-        (void)vault_nodes_send(link->nodes, &request, &(struct vault_route){0}, learn_tls, link);
+        (void)vault_nodes_send(link->nodes, &request, &(struct vault_route){0}, on_connected, link);
 }
 
 struct vault_breaker *vault_link_breaker(const struct vault_link *link)

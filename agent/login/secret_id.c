@@ -5,12 +5,29 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
-/* The error's text is not logged, because a gateway may quote the request in it. */
-static void fail(struct secret_id_check *c, const struct vault_reply *reply)
+#define RETRY_USEC (3600 * USEC_PER_SEC)
+
+/* Steals missing_rule, which is NULL after a successful lookup. */
+static void report(struct secret_id_check *c, char *missing_rule)
 {
-        log_warn("verify_secret_id has no result (HTTP status %ld); see \"leasekeeperd policy\"", (long)reply->status);
-        if (reply->outcome == VAULT_FORBIDDEN)
+        mem_free(c->missing_rule);
+        c->missing_rule = missing_rule;
+        if (c->on_result)
+                c->on_result(c->arg);
+}
+
+/* The error's text is not logged, because a gateway may quote the request in it. */
+static void fail(struct secret_id_check *c, const struct vault_reply *reply, const char *path, const char *capability)
+{
+        if (vault_is_policy_denial(reply)) {
                 c->next_usec = USEC_NEVER;
+                report(c, mem_printf("path \"%s\" { capabilities = [\"%s\"] }", path, capability));
+        } else if (reply->status > 0) {
+                log_warn("login: the lookup for verify_secret_id failed with HTTP status %ld; retrying in an hour",
+                         (long)reply->status);
+        } else {
+                log_warn("login: the lookup for verify_secret_id got no response; retrying in an hour");
+        }
 }
 
 /* Vault writes the year 1 for "never", which becomes 0. */
@@ -32,12 +49,15 @@ static void on_secret_id(const struct vault_reply *reply, void *arg)
                 c->expiry = expiry_plan(begin_usec, time_of(reply->data, "expiration_time"));
                 c->next_usec = USEC_NEVER;
         } else if (reply->outcome != VAULT_OK || reply->status != 204) {
-                fail(c, reply);
+                cleanup_free char *path = mem_printf("%s/role/+/secret-id/lookup", c->record->config->mount_path);
+
+                fail(c, reply, path, "update");
+                return;
         } else if (c->expiry.end_usec == 0 || c->expiry.end_usec > now) {
-                c->expiry = (struct expiry){.end_usec = now, .due_usec = now}; /* Asked again: a standby may lag. */
+                /* Vault does not know the ID. The lookup is repeated, because a standby may lag. */
+                c->expiry = (struct expiry){.end_usec = now, .due_usec = now};
         }
-        if (c->on_result)
-                c->on_result(c->arg);
+        report(c, NULL);
 }
 
 static void on_token(const struct vault_reply *reply, void *arg)
@@ -48,36 +68,47 @@ static void on_token(const struct vault_reply *reply, void *arg)
 
         c->call = NULL;
         if (!role) {
-                fail(c, reply);
+                fail(c, reply, "auth/token/lookup-self", "read");
                 return;
         }
         vault_request_secret_id(&request, c->record->config->mount_path, role, c->id);
         c->call = vault_link_send(c->link, LINK_LOOK_UP, &request, c->token, 0, on_secret_id, c);
 }
 
-void secret_id_follow(struct secret_id_check *c, struct token *t)
+uint64_t secret_id_follow(struct secret_id_check *c, struct token *t)
 {
         const struct secret *id = auth_verifies_secret_id(c->record->config) ? c->record->credentials.kept : NULL;
-        bool is_same = id && c->id && secret_equal(id, c->id);
+        uint64_t now = clock_boottime_usec();
         struct vault_request request;
 
-        if (!is_same || t != c->token) {
-                secret_id_forget(c);
-                c->expiry = is_same ? c->expiry : (struct expiry){0};
+        if (!id || !c->id || !secret_equal(id, c->id)) {
+                secret_id_done(c);
                 c->id = auth_secret_copy(id);
-                c->token = token_ref(id ? t : NULL);
         }
-        if (!c->token || c->call || clock_boottime_usec() < c->next_usec || !vault_link_is_open(c->link))
-                return;
-        c->next_usec = clock_boottime_usec() + 3600 * USEC_PER_SEC;
-        vault_request_simple(&request, VAULT_TOKEN_LOOKUP);
-        c->call = vault_link_send(c->link, LINK_LOOK_UP, &request, t, 0, on_token, c);
+        if (!id || !t || !vault_link_is_open(c->link))
+                return USEC_NEVER;
+        if (t != c->token || now >= c->next_usec) {
+                secret_id_cancel(c);
+                c->token = token_ref(t);
+                c->next_usec = now + RETRY_USEC;
+                vault_request_simple(&request, VAULT_TOKEN_LOOKUP); /* Its response names the role. */
+                c->call = vault_link_send(c->link, LINK_LOOK_UP, &request, t, 0, on_token, c);
+        }
+        return c->next_usec;
 }
 
-void secret_id_forget(struct secret_id_check *c)
+void secret_id_cancel(struct secret_id_check *c)
 {
         vault_link_cancel(c->call);
-        secret_free(c->id);
         token_unref(c->token);
-        *c = (struct secret_id_check){c->link, c->record, c->on_result, c->arg, .expiry = c->expiry};
+        c->call = NULL;
+        c->token = NULL;
+}
+
+void secret_id_done(struct secret_id_check *c)
+{
+        secret_id_cancel(c);
+        c->id = secret_free(c->id);
+        c->missing_rule = mem_free(c->missing_rule);
+        c->expiry = (struct expiry){0};
 }

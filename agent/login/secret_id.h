@@ -6,7 +6,7 @@
 #include "agent/login/auth_record.h"
 #include "common/expiry.h"
 
-struct secret_id_check { /* The owner sets the first four fields, and clears next_usec to ask again. */
+struct secret_id_check { /* The owner sets the first four fields. */
         struct vault_link *link;
         const struct auth_record *record;
         loop_fn on_result; /* Optional. */
@@ -14,11 +14,14 @@ struct secret_id_check { /* The owner sets the first four fields, and clears nex
         struct secret *id; /* The result applies to this secret ID, after the login of this token. */
         struct token *token;
         struct link_call *call;
-        uint64_t next_usec; /* CLOCK_BOOTTIME. No timer is set for it; the token's renewals are frequent enough. */
+        uint64_t next_usec; /* When the next lookup is due, on CLOCK_BOOTTIME. */
         struct expiry expiry;
+        char *missing_rule; /* The policy rule that a denied lookup needs. It is kept until a lookup succeeds. */
 };
 
-void secret_id_follow(struct secret_id_check *c, struct token *t); /* Call it after each event. t is the usable token, or NULL. */
-void secret_id_forget(struct secret_id_check *c);                  /* Frees everything, but keeps the date. */
+/* Call it after each event, and at the time that it returns. t is the usable token, or NULL. */
+uint64_t secret_id_follow(struct secret_id_check *c, struct token *t);
+void secret_id_cancel(struct secret_id_check *c); /* Keeps the result. The next secret_id_follow() starts a new lookup. */
+void secret_id_done(struct secret_id_check *c);   /* Frees everything, and forgets the result. */
 
 #endif

@@ -32,8 +32,11 @@ char *certificate_lacks(const char *pem, const struct spec_certificate *asked);
 bool certificate_is_root(const char *pem); /* is it signed with its own key? */
 bool certificate_is_signed_by(const char *pem, const json_t *issuers); /* Did any CA in that array of PEM strings sign it? */
 bool certificate_is_same(const char *pem, const char *other_pem);
-/* pems is an issuer and its chain. Returns the CA that is due first on the path that lasts longest, or all zero. */
-struct expiry certificate_chain_limit(const json_t *pems);
+/*
+ * data has Vault's issuing_ca and ca_chain. Returns the CA that is due first on the path that lasts longest. A chain that is
+ * unreadable or very long gives all zero.
+ */
+struct expiry certificate_chain_limit(const json_t *data);
 
 enum certificate_copy {
         COPY_NONE,

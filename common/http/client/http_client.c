@@ -544,6 +544,8 @@ static void note_expiry(struct http_call *call)
         struct curl_tlssessioninfo *tls = NULL;
         long opened = 0;
 
+        if (strncmp(call->client->model.base, "https://", strlen("https://")) != 0)
+                return; /* Any TLS session would be that of a proxy. */
         if (curl_easy_getinfo(call->easy, CURLINFO_NUM_CONNECTS, &opened) == CURLE_OK && opened > 0 &&
             curl_easy_getinfo(call->easy, CURLINFO_TLS_SSL_PTR, &tls) == CURLE_OK &&
             tls->backend == CURLSSLBACKEND_OPENSSL)

@@ -15,7 +15,7 @@
 #include "common/mem.h"
 
 #define LABEL_CHARS   "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
-#define REORDERED_MAX 16 /* A longer chain is verified only as it was sent, which bounds the work. */
+#define REORDERED_MAX 16 /* A longer chain is verified only as it was sent, and gives no date. That bounds the work. */
 
 static int limit_index = -1; /* A connection's ex_data: the certificate of its verified chain that is due first. */
 
@@ -87,12 +87,12 @@ static void note_limit(X509_STORE_CTX *ctx)
 {
         const STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(ctx);
         SSL *ssl = X509_STORE_CTX_get_ex_data(ctx, SSL_get_ex_data_X509_STORE_CTX_idx());
-        X509 *limit = sk_X509_value(chain, 0);
+        X509 *limit = sk_X509_num(chain) <= REORDERED_MAX ? sk_X509_value(chain, 0) : NULL;
 
-        for (int i = 1; i < sk_X509_num(chain); i++) {
-                struct expiry ca = expiry_read(sk_X509_value(chain, i));
+        for (int i = 1; limit && i < sk_X509_num(chain); i++) {
+                struct expiry ca = expiry_read(sk_X509_value(chain, i)), below = expiry_read(limit);
 
-                if (ca.due_usec <= expiry_read(limit).due_usec &&
+                if (expiry_limits(&ca, &below) &&
                     !would_verify(ctx, X509_STORE_CTX_get0_untrusted(ctx), (time_t)(ca.end_usec / USEC_PER_SEC + 1)))
                         limit = sk_X509_value(chain, i);
         }

@@ -40,6 +40,7 @@ static void make_requests(const struct spec *s, const struct spec_certificate *c
         struct vault_request r;
 
         vault_request_login(&r, any_text(), any_text_or_null(), &member, any(0, 1));
+        vault_request_secret_id(&r, any_text(), any_text(), secret_new(0));
         vault_request_wrap_lookup(&r, secret_new(0));
         vault_request_simple(&r, any(0, VAULT_OPS - 1));
         vault_request_mount(&r, s->path);

@@ -247,7 +247,7 @@ static void label_and_type_mean_the_same(void **state)
         assert_non_null(strstr(label,
                                "auth approle auth/team role_id_file_path=/etc/leasekeeper/role-id "
                                "secret_id_file_path=/run/leasekeeper/secret-id secret_id_response_wrapping_path=- "
-                               "remove_secret_id_file_after_reading=1\n"));
+                               "remove_secret_id_file_after_reading=1 verify_secret_id=0\n"));
         assert_non_null(strstr(label, " ns=org/team "));
 }
 
@@ -266,7 +266,7 @@ static void the_example_means_what_it_says(void **state)
                 "auth approle auth/approle role_id_file_path=/etc/leasekeeper/role-id "
                 "secret_id_file_path=/run/leasekeeper/secret-id "
                 "secret_id_response_wrapping_path=auth/approle/role/notes/secret-id "
-                "remove_secret_id_file_after_reading=1\n"
+                "remove_secret_id_file_after_reading=1 verify_secret_id=0\n"
                 "listener /run/leasekeeper/agent.sock kind=unix metrics=0 mode=660 user=- group=1600 uid=4294967295 "
                 "gid=1600\n"
                 "listener 127.0.0.1:8201 kind=tcp metrics=1 mode=0 user=- group=- uid=4294967295 "
