@@ -10,6 +10,8 @@
 
 #include <jansson.h>
 
+#include "common/expiry.h"
+
 struct store;
 struct store_control;
 struct store_version;
@@ -86,6 +88,9 @@ struct world {
         const char *other_role_id;  /* A second role that accepts the same secret-id; may be NULL. */
         bool has_cache;             /* See world_use_cache(). */
         const char *database_type;  /* The engine that is reported for database/; NULL: "database". */
+        struct expiry tls;          /* Vault's TLS certificate, which every response shows; all zero: none. */
+        bool verifies_secret_id;    /* The configuration sets verify_secret_id, and tokens name their role, "app". */
+        unsigned wakeups;           /* How often the agent has slept until a timer. */
         bool leases_not_renewable;
         bool token_batch; /* logins give batch tokens */
         bool token_file; /* method "token_file", of a file "token"; else approle */

@@ -93,6 +93,7 @@ static unsigned add_issuer(double ttl_s, bool is_root, long serial)
         assert_in_range(n, 1, array_len(pki.issuer) - 1);
         mem_free(issuer_pem[n]);
         pki.issuer[n].serial = serial ? serial : ISSUER_SERIAL + n;
+        pki.issuer[n].end_s = wall_s() + (json_int_t)ttl_s;
         issuer_pem[n] = certify(n, is_root ? n : 0, pki.issuer[n].serial, ttl_s);
         return n;
 }
@@ -109,7 +110,7 @@ unsigned world_pki_add_namesake(unsigned issuer)
 
 unsigned world_pki_add_root(void)
 {
-        return add_issuer(10 * CERTIFICATE_TTL_S, true, 0);
+        return add_issuer(pki.root_ttl_s, true, 0);
 }
 
 unsigned world_pki_issuer_in(const char *text)
@@ -120,10 +121,14 @@ unsigned world_pki_issuer_in(const char *text)
         return 0;
 }
 
-/* The role has leaf_not_after_behavior = "permit", so a certificate may outlive its issuer. */
+static unsigned issuer_of_role(void)
+{
+        return pki.role_issuer ? pki.role_issuer : pki.default_issuer;
+}
+
 static json_t *issue(void)
 {
-        unsigned n = ++pki.leaves, issuer = pki.role_issuer ? pki.role_issuer : pki.default_issuer;
+        unsigned n = ++pki.leaves, issuer = issuer_of_role();
         cleanup_free char *key = NULL;
         BIO *bio = BIO_new(BIO_s_mem());
 
@@ -258,6 +263,13 @@ static int answer(const char *method, const char *path, const json_t *body, json
                 *ret_body = json_pack("{s:[s]}", "errors", "unsupported operation");
                 return 405;
         }
+        if (is_issue && pki.refuses_to_outlive && wall_s() + pki.leaf_ttl_s > pki.issuer[issuer_of_role()].end_s) {
+                pki.refusals++;
+                *ret_body = json_pack("{s:[s]}", "errors",
+                                      "cannot satisfy request, as TTL would result in notAfter that is beyond the "
+                                      "expiration of the CA certificate");
+                return 400;
+        }
         data = !is_write ? read_path(path) : is_issue ? issue() : sign_ssh_key();
         *ret_body = data ? json_pack("{s:s, s:s, s:i, s:o}", "request_id", "r", "lease_id", "", "lease_duration", 0,
                                      "data", data)
@@ -267,7 +279,7 @@ static int answer(const char *method, const char *path, const json_t *body, json
 
 void world_pki_mount(void)
 {
-        pki = (struct world_pki){.leaf_ttl_s = CERTIFICATE_TTL_S};
+        pki = (struct world_pki){.leaf_ttl_s = CERTIFICATE_TTL_S, .root_ttl_s = 10 * CERTIFICATE_TTL_S};
         pki.default_issuer = world_pki_add_issuer(10 * CERTIFICATE_TTL_S);
         world.engine = answer;
 }

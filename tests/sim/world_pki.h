@@ -15,15 +15,19 @@ struct world_pki {
         struct {
                 bool is_revoked, is_deleted;
                 long serial;
+                long long end_s; /* On the wall clock. */
         } issuer[8];
         struct {
                 bool is_revoked;
                 unsigned issuer;
-        } leaf[32]; /* The serial number of certificate N is "N", with two digits. */
+        } leaf[1024]; /* The serial number of certificate N is "N", with two digits. Only the first 70 can be looked up. */
         unsigned issuers, default_issuer, leaves;
         unsigned role_issuer; /* The role's issuer_ref; 0 means the default issuer. */
         unsigned ssh_ca;      /* Any other number is another key. */
         unsigned leaf_ttl_s;  /* Of new X.509 certificates. */
+        bool refuses_to_outlive; /* leaf_not_after_behavior is "err", as by default in Vault, instead of "permit". */
+        unsigned root_ttl_s;  /* Of new roots. */
+        unsigned refusals;    /* Certificates that would have outlived their issuer. */
         unsigned signed_keys; /* The serial number of SSH certificate N is "N", with two digits. */
 };
 

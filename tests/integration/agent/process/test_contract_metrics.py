@@ -30,6 +30,8 @@ AGENT = {
     "leasekeeper_vault_requests_total": ("counter", "operation code"),
     "leasekeeper_vault_request_duration_seconds": ("histogram", ""),
     "leasekeeper_token_expiry_timestamp_seconds": ("gauge", ""),
+    "leasekeeper_dependency_expiry_timestamp_seconds": ("gauge", "kind"),
+    "leasekeeper_dependency_expiring": ("gauge", "kind"),
     "leasekeeper_logins_total": ("counter", "method outcome"),
     "leasekeeper_consumers": ("gauge", ""),
     "leasekeeper_loop_stall_seconds": ("histogram", ""),
