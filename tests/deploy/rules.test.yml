@@ -386,3 +386,18 @@ tests:
               summary: "a: issuer is valid only until 1970-01-11 00:00:00 +0000 UTC"
               runbook: docs/MONITORING.md#dependencyabouttoexpire
       - {alertname: DependencyAboutToExpire, eval_time: 12m, exp_alerts: []}
+
+  # Vault denies the lookup of the secret ID, so there is no date. Then the policy is repaired.
+  - interval: 1m
+    input_series:
+      - series: 'leasekeeper_dependency_expiring{instance="a",kind="secret_id"}'
+        values: '1x10 0x10'
+    alert_rule_test:
+      - alertname: DependencyAboutToExpire
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: secret_id}
+            exp_annotations:
+              summary: "a: secret_id cannot be looked up"
+              runbook: docs/MONITORING.md#dependencyabouttoexpire
+      - {alertname: DependencyAboutToExpire, eval_time: 12m, exp_alerts: []}

@@ -44,10 +44,15 @@ groups:
           summary: "{{ $labels.instance }}: the certificate that notesd serves expires within an hour"
           runbook: docs/NOTESD.md#alerts
       - alert: DependencyAboutToExpire
-        expr: leasekeeper_dependency_expiry_timestamp_seconds and leasekeeper_dependency_expiring == 1
+        # The value is the date, or 1 if Vault denies its lookup.
+        expr: >-
+          (leasekeeper_dependency_expiry_timestamp_seconds and leasekeeper_dependency_expiring == 1)
+          or leasekeeper_dependency_expiring == 1
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: {{ $labels.kind }} is valid only until {{ $value | humanizeTimestamp }}"
+          summary: >-
+            {{ $labels.instance }}: {{ $labels.kind }}
+            {{ if gt $value 1.0 }}is valid only until {{ $value | humanizeTimestamp }}{{ else }}cannot be looked up{{ end }}
           runbook: docs/MONITORING.md#dependencyabouttoexpire
       - alert: AgentDown
         expr: up{job="leasekeeperd"} == 0
