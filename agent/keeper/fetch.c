@@ -385,8 +385,8 @@ static char *explain_scan(const struct fetch *f, const struct fetch_secret *s, c
         return mem_printf("%s; the token's policy needs path \"%s\" { capabilities = [\"read\"] }", error, rule);
 }
 
-/* Vault names the role's key size only once the algorithm is right. */
-static const char *demanded_key_type(const char *error)
+/* Vault names the role's key size only once the algorithm is right. Return: new: what to set key_type to. */
+static char *demanded_key_type(const char *error)
 {
         static const char *const demands[KEY_TYPES] = {
                 [KEY_EC_P256] = "keys of type ec",    [KEY_EC_P384] = "of a 384-bit key",
@@ -395,8 +395,8 @@ static const char *demanded_key_type(const char *error)
 
         for (size_t i = 0; i < KEY_TYPES; i++)
                 if (strstr(error, demands[i]))
-                        return key_type_texts[i];
-        return "a type and size that the role accepts";
+                        return mem_printf("\"%s\"", key_type_texts[i]);
+        return mem_strdup("a type and size that the role accepts");
 }
 
 /* Return: new: the error, with the path or the setting that probably causes it. */
@@ -407,9 +407,12 @@ static char *explain(const struct fetch *f, const struct fetch_secret *s, const 
         if (reply->outcome == VAULT_NOT_FOUND || vault_is_policy_denial(reply))
                 return f->bundle ? explain_scan(f, s, reply) : explain_path(f, s, reply);
         if (spec && spec->certificate && reply->outcome == VAULT_REFUSED &&
-            (strstr(reply->error, "requires keys of type") || strstr(reply->error, "-bit key")))
+            (strstr(reply->error, "requires keys of type") || strstr(reply->error, "-bit key"))) {
+                cleanup_free char *demanded = demanded_key_type(reply->error);
+
                 return mem_printf("%s; key_type is \"%s\": set key_type in the certificate block to %s", reply->error,
-                                  key_type_texts[spec->certificate->key_type], demanded_key_type(reply->error));
+                                  key_type_texts[spec->certificate->key_type], demanded);
+        }
         return fetch_redact(f, s->auth, reply->error);
 }
 

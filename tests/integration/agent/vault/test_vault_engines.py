@@ -2,6 +2,7 @@
 
 import base64
 import itertools
+import itertools
 import json
 
 import pytest
@@ -169,11 +170,32 @@ def test_printed_policy_lets_a_certificates_lease_be_revoked(s):
     assert token.raw("POST", "sys/leases/revoke", {"lease_id": s.read("out"), "sync": True})[0] == 204
 
 
-@pytest.mark.parametrize("role", [{}, {"key_type": "ec", "key_bits": 384}])
-def test_refused_key_names_the_key_type_setting(s, role):
-    s.configure(certificate(s, f"{make_pki(s, **role)}/sign/r"))
+@pytest.mark.parametrize(("role", "key_types"), [
+    ({}, ["ec-p256", "rsa-2048"]),
+    ({"key_bits": 3072}, ["ec-p256", "rsa-2048", "rsa-3072"]),
+    pytest.param({"key_bits": 4096}, ["rsa-2048", "rsa-4096"], marks=pytest.mark.slow),
+    ({"key_type": "ec", "key_bits": 384}, ["ed25519", "ec-p256", "ec-p384"]),
+    ({"key_type": "ed25519"}, ["ec-p256", "ed25519"]),
+])
+def test_advice_on_a_refused_key_leads_to_a_certificate(s, role, key_types):
+    block = certificate(s, f"{make_pki(s, **role)}/sign/r")
+
+    def start_with(key_type):
+        s.configure(block.replace("{", f'{{ key_type = "{key_type}" ', 1))
+        s.start()
+
+    for refused, advised in itertools.pairwise(key_types):
+        start_with(refused)
+        s.expect("log", f'key_type is "{refused}": set key_type in the certificate block to "{advised}"')
+        s.stop()
+    start_with(key_types[-1])
+    s.expect("tls", "BEGIN CERTIFICATE")
+
+
+def test_no_key_type_is_advised_if_none_fits_the_role(s):
+    s.configure(certificate(s, f"{make_pki(s, key_type='ec', key_bits=521)}/sign/r"))
     s.start()
-    s.expect("log", 'key_type is "ec-p256": set key_type')
+    s.expect("log", "to a type and size that the role accepts")
 
 
 def test_values_with_a_lifetime_and_no_lease_are_refreshed(s):
