@@ -34,7 +34,10 @@ class Ratios:
         return bounds is not None and all(abs(bound / statistics.median(self.values) - 1) <= PRECISION for bound in bounds)
 
     def verdict(self) -> str:
-        return "higher" if min(self.values) > 1 else "lower" if max(self.values) < 1 else "about equal"
+        bounds = self.interval()
+        if bounds is None:
+            return "too few rounds"
+        return "higher" if bounds[0] > 1 else "lower" if bounds[1] < 1 else "about equal"
 
     def row(self) -> list[str]:
         bounds = self.interval()

@@ -15,8 +15,9 @@ def test_the_interval_has_the_ranks_of_the_sign_test(count, ranks):
     assert Ratios("", list(range(count, 0, -1))).interval() == ranks
 
 
-@pytest.mark.parametrize(("values", "verdict"), [([1.3, 1.01], "higher"), ([0.7, 0.99], "lower"), ([1.3, 1.4, 0.99], "about equal")])
-def test_a_range_that_includes_one_is_about_equal(values, verdict):
+@pytest.mark.parametrize(("values", "verdict"), [
+    ([1.1] * 11 + [0.97], "higher"), ([0.89] * 11 + [1.03], "lower"), ([1.2] * 7 + [0.95], "about equal"), ([0.9, 1.1], "too few rounds")])
+def test_only_an_interval_that_includes_one_is_about_equal(values, verdict):
     assert Ratios("", values).verdict() == verdict
 
 
