@@ -38,8 +38,8 @@ static const char usage[] =
         "  -tls-server-name NAME, -tls-skip-verify, -disable-redirects\n"
         "                     override the vault block and the VAULT_* variables\n"
         "\n"
-        "SIGHUP reloads the configuration; without `agent` it also rotates every secret (see on_hup). SIGUSR1 only "
-        "rotates.\n"
+        "SIGHUP reloads the configuration; without `agent` or `proxy`, it also rotates every secret (see on_hup).\n"
+        "SIGUSR1 only rotates.\n"
         "Manual: leasekeeperd(8), leasekeeperd.hcl(5)\n";
 
 /* getopt_long_only() returns one of these, or OPTION_FLAG plus an enum config_flag. */
