@@ -51,4 +51,5 @@ def follow_getting_started(paste):
     steps = list(tutorial_steps(Path(TOP, "docs/GETTING-STARTED.md").read_text()))
     for step in steps:
         paste(*step)
+    assert paste("leasekeeper health -strict 2>&1") == ""
     return steps[-1][0]

@@ -39,6 +39,7 @@ def test_all_parts_are_up_and_the_notes_are_served(stack):
     assert note["id"] in [n["id"] for n in stack.app.notes()]
     assert stack.app.is_ready()
     assert complaints(stack.log("agent")) == []
+    assert stack.exec("agent", "sh", "-c", "leasekeeper health -strict 2>&1") == ""
 
 
 def test_the_app_has_no_way_to_vault(stack):

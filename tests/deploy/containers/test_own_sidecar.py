@@ -71,6 +71,7 @@ def check_boundaries(site):
     for user in ("0", "64013"):
         assert "consumers_only" in site.try_exec("app", CLIENT, "rotate", user=user).stderr
     assert "health: ok" in site.exec("agent", "leasekeeper", "status")
+    assert site.exec("agent", "sh", "-c", "leasekeeper health -strict 2>&1") == ""
 
     def beside(image, *words):
         options = ["--rm", "--network=none", f"--volumes-from={site.name('app')}", *image]
