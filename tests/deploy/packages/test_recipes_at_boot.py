@@ -42,6 +42,7 @@ def configure(d, blocks, units):
     login = d.agent_config().partition('secret "db"')[0]
     names = d.stand.names
     blocks = blocks.replace("pki_int/sign/notes", names.sign_path).replace("database/creds/app", names.creds_path)
+    blocks = blocks.replace("rsa-2048", "ec-p256")  # The fixture's role requires this type.
     d.box.put("/etc/leasekeeper/agent.hcl", login + blocks.replace("notes.localhost", "localhost"), "0640", "root:leasekeeper")
     for name, text in units.items():
         d.box.put(f"/etc/systemd/system/{name}.service", text)

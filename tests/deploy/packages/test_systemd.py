@@ -272,6 +272,7 @@ def test_nginx_is_reloaded_by_its_unit_under_load(deployed):
     """The recipe of docs/RECIPES.md: each certificate is served, and no handshake fails."""
     d, config, port = deployed, deployed.agent_config(), free_port()
     shown = (recipe("nginx", "hcl").replace('"tls" {', '"web" { mint_burst = 20').replace("notes.localhost", "localhost")
+             .replace("rsa-2048", "ec-p256")
              .replace("pki_int/sign/notes", d.stand.names.issue_path))  # whose budget no other test has used
     client = Handshakes(port, d.stand.pair.root_ca)
     try:

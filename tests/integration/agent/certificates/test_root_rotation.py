@@ -15,13 +15,15 @@ import pytest
 from daemons import Agent, App, ask, base_env, bin_dir, policy_of, token_file
 from jvm import JAVA_OPTIONS
 from programs import bao_program
-from recipes import block, blocks
+from recipes import block, blocks, section
 from servers import TOP, Process, free_port, wait_until
 
 import provision
 
-pytestmark = [pytest.mark.vault, pytest.mark.skipif(not shutil.which("java"), reason="java is not installed")]
+pytestmark = pytest.mark.vault
 RECIPE = "Mutual TLS"
+HCL = re.sub(r"(?m)^certificate .*", r"\g<0>\n  mint_burst = 10", block(RECIPE, "hcl"))
+TEN_DAYS_LEFT = "not_before_duration=8760h ttl=240h"
 NGINX = os.path.join(TOP, "build", "nginx", "usr", "sbin", "nginx")
 # As in Vault's tutorial, the old root also signs the new one.
 CROSS_SIGN = """
@@ -93,13 +95,14 @@ class Site:
     """One agent for notesd and nginx, another for their client, and a root that no other test uses."""
 
     def __init__(self, stand, directory, cleanup):
-        self.stand, self.directory, self.cleanup = stand.provision(), directory, cleanup
+        self.stand, self.directory, self.cleanup = stand.provision(certificate_key_type="any", certificate_key_bits=0), directory, cleanup
         self.root, self.intermediate = f"{stand.tag}-root", stand.names.pki_mount
         self.server, self.nginx_port = stand.make_agent(), free_port()
         self.peer = Agent(stand.scratch, stand.bao.address, stand.bao.ca_file, login=token_file(""))
         self.nginx, self.java, self.clients = None, None, []
         provision.mount(stand.vault, self.root, "pki", max_lease="87600h")
-        stand.vault.write(f"{self.root}/root/generate/internal", {"common_name": "Example root", "key_type": "ec", "ttl": "87600h"})
+        stand.vault.write(f"{self.root}/root/generate/internal",  # Vault refuses an intermediate that is older than its root.
+                          {"common_name": "Example root", "key_type": "ec", "ttl": "87600h", "not_before_duration": "9000h"})
         (directory / "vault").symlink_to(bao_program())
 
     def adapt(self, text, agent):
@@ -121,15 +124,16 @@ class Site:
     def grant_printed_policy(self, agent, name):
         self.stand.vault.write(f"sys/policies/acl/{name}", {"policy": policy_of(agent.config_file)})
 
-    def start_agents(self):
-        hcl = re.sub(r"(?m)^certificate .*", r"\g<0>\n  mint_burst = 10", block(RECIPE, "hcl"))
-        trust, certificate = self.adapt(hcl, self.server).split("\ncertificate ")
+    def start_server_agent(self):
+        trust, certificate = self.adapt(HCL, self.server).split("\ncertificate ")
         self.server.config.secrets = trust  # The fixture has a block "tls" already, which gets the outputs of the recipe's.
         self.server.config.tls_extra = "\n".join(re.findall(r"(?m)^  (?:file|on_change|mint_burst) .*", certificate))
         self.server.write_config()
         self.grant_printed_policy(self.server, self.stand.names.policy)
         self.server.start()
-        without_hooks = self.adapt(re.sub(r".*on_change.*", "", hcl), self.peer)
+
+    def start_peer_agent(self):
+        without_hooks = self.adapt(re.sub(r".*on_change.*", "", HCL), self.peer)
         for name, setting in (("trust", ""), ("peer", 'password_file = "@/password"')):
             store = f'file "{self.peer.out}/{name}.p12" {{ format = "pkcs12"  {setting} }}'
             without_hooks = re.sub(rf"(?m)^  file .*/{name}.pem.*", rf"\g<0>\n  {store}", without_hooks)
@@ -140,6 +144,16 @@ class Site:
         self.peer.login = token_file(token)
         self.peer.write_credentials()
         self.peer.start()
+
+    def strict_health(self):
+        """Return the exit status and the output of the peer's `health -strict`."""
+        command = [f"{bin_dir()}/leasekeeper", "-socket", self.peer.socket, "health", "-strict"]
+        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+        return done.returncode, done.stdout + done.stderr
+
+    def check_warning(self, subject):
+        status, output = self.strict_health()
+        assert status == 1 and f"CN={subject}" in output, output
 
     def start_servers(self):
         stand, agent = self.stand, self.server
@@ -213,10 +227,12 @@ def site(stand, tmp_path):
         yield Site(stand, tmp_path, cleanup)
 
 
+@pytest.mark.skipif(not shutil.which("java"), reason="java is not installed")
 def test_no_handshake_fails_while_the_intermediate_and_the_root_are_replaced(site):
-    new_intermediate, add_root, refresh_trust, make_default, renew_certificate, delete_root = blocks(RECIPE, "sh")
+    new_intermediate, renew_certificate, add_root, refresh_trust, make_default, delete_root = blocks(RECIPE, "sh")
     site.run(new_intermediate)
-    site.start_agents()
+    site.start_server_agent()
+    site.start_peer_agent()
     site.start_java()
     site.start_servers()
     trust, certificate = map(Path, site.clients[0].files)
@@ -244,3 +260,28 @@ def test_no_handshake_fails_while_the_intermediate_and_the_root_are_replaced(sit
     assert re.search("UNKNOWN_CA|ConnectionReset|BrokenPipe|SSLEOF", str(by_notesd))  # A reset can overtake the alert.
     assert by_nginx == 400
     site.check_connections()
+
+
+def test_replacing_the_intermediate_ends_the_expiry_warning(site):
+    new_intermediate, renew_certificate = section("Replacing the intermediate")
+    site.run(new_intermediate.replace("ttl=43800h", TEN_DAYS_LEFT))
+    site.start_peer_agent()
+    site.check_warning("Example intermediate")
+    site.run(new_intermediate)
+    site.check_warning("Example intermediate")
+    site.run(renew_certificate, site.peer)
+    assert site.strict_health() == (0, "")
+
+
+@pytest.mark.slow
+def test_replacing_the_root_ends_the_expiry_warning(site):
+    new_intermediate, renew_certificate, add_root, refresh_trust, make_default, delete_root = blocks(RECIPE, "sh")
+    site.run((add_root + make_default).replace("ttl=87600h", TEN_DAYS_LEFT).replace("root-2", "root-1").replace("root 2", "root 1"))
+    site.run(new_intermediate)
+    site.start_peer_agent()
+    for commands in (add_root, refresh_trust, make_default, new_intermediate, renew_certificate):
+        site.check_warning("Example root 1")
+        site.run(commands, site.peer)
+    assert site.strict_health() == (0, "")
+    site.run(delete_root + refresh_trust, site.peer)
+    assert site.strict_health() == (0, "")

@@ -77,7 +77,8 @@ def outlast_the_grace_period(stand):
     wait_until("a later user to be dropped", lambda: later not in stand.users())
 
 
-def test_trial_needs_no_root_and_leaves_only_the_login(stand, home):
+def run_trial(stand, home, changes):
+    """Run the trial with these changes to its text, check that it leaves only the login, and return its process."""
     ids, mount = stand.ids, stand.provision(**CALM).names.kv2_mount
     stand.vault.write(f"{mount}/data/app", {"data": {"api_key": "first"}})
     token = stand.vault.write("auth/token/create", {"ttl": "1h"})["auth"]["client_token"]
@@ -85,12 +86,29 @@ def test_trial_needs_no_root_and_leaves_only_the_login(stand, home):
     (home / "ca.pem").write_text(pathlib.Path(stand.bao.ca_file).read_text())
     env = {**base_env(), "PATH": ":".join([*map(os.path.dirname, programs), "/usr/bin", "/bin"]), "HOME": home,
            "VAULT_ADDR": stand.bao.address, "VAULT_CACERT": home / "ca.pem"}
-    trial = code_of("docs/GETTING-STARTED.md", "PATH=").replace("secret/app", f"{mount}/app")
+    trial = replace_all(code_of("docs/GETTING-STARTED.md", "PATH="), {"secret/": f"{mount}/", **changes})
     done = subprocess.run([*ids.prefix(ids.app), "sh", "-uc", f'(umask 077; cat >.vault-token)\n{trial}test ! -e "$dir"'],
                           input=token, cwd=home, env=env, capture_output=True, text=True, check=False, timeout=120)
-    assert (done.returncode, done.stdout) == (0, "first\n"), done.stderr
+    assert done.returncode == 0, done.stderr
     assert sorted(os.listdir(home)) == [".vault-token", "ca.pem"]
     assert stand.vault.with_token(token).raw("GET", "auth/token/lookup-self")[0] == 200
+    return done
+
+
+@pytest.mark.parametrize("changes", [{}, {"leasekeeperd ": "sleep 1.5 && exec leasekeeperd "}], ids=["as shown", "late agent"])
+def test_trial_needs_no_root_and_prints_only_the_secret(stand, home, changes):
+    done = run_trial(stand, home, changes)
+    assert (done.stdout, done.stderr) == ("first\n", "")
+
+
+@pytest.mark.parametrize(("changes", "cause"), [
+    ({".api_key": ".mistyped"}, "mistyped"),
+    pytest.param({'app"  allow': 'mistyped"  allow'}, "404", marks=pytest.mark.slow),
+    pytest.param({".vault-token": ".no-token"}, ".no-token", marks=pytest.mark.slow),
+])
+def test_trial_names_a_mistake_and_ends(stand, home, changes, cause):
+    done = run_trial(stand, home, changes)
+    assert done.stdout == "" and cause in done.stderr, done.stderr
 
 
 @pytest.mark.parametrize("rotation", ROTATIONS)
