@@ -49,8 +49,9 @@ def test_program_moves_to_another_account(own_box, paste, program):
 
 def test_expired_secret_id_is_found_by_relogin_and_replaced(own_box, paste, program):
     box, task = own_box.box, "secret ID has expired"
+    store = code("replace the secret ID", "# systemd").partition("# Compose")[0]
     paste("vault write auth/approle/role/notes secret_id_ttl=1s")
-    paste(code(task, "id="))
+    paste(store)
     paste(code(task, "vault write"))
     # Vault deletes expired secret IDs once a minute, or on request.
     wait_until("the secret ID to expire", lambda: paste(
@@ -62,7 +63,7 @@ def test_expired_secret_id_is_found_by_relogin_and_replaced(own_box, paste, prog
     box.reboot()
     wait_until("the refused login", lambda: code(task, "invalid") in box.try_sh(
         "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID leasekeeperd)").stdout)
-    paste(code(task, "id="))
+    paste(store)
     assert paste(program, USER) != old
     paste(code("before a reboot", "leasekeeper relogin"))
     reboot(box)

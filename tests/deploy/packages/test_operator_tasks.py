@@ -48,11 +48,11 @@ def start_server(box, unit):
 
 
 def test_releases_switch_without_a_gap_and_the_journal_says_why(own_box, shell):
-    box, deploy, stop = own_box.box, code("new release", "ln "), threading.Event()
+    box, deploy, stop = own_box.box, code("rotation deploy", "ln "), threading.Event()
     for number, text in enumerate([RELEASE.format(1), RELEASE.format(2), "broken("], 1):
         box.put(f"/srv/myapp/releases/{number}/app.py", text)
     box.sh("ln -s releases/1 /srv/myapp/current")
-    unit = section("A unit for a server")[0].replace("sh -c '", f"sh -c '{code('new release', 'cd ')} ")
+    unit = section("A unit for a server")[0].replace("sh -c '", f"sh -c '{code('rotation deploy', 'cd ')} ")
     get = start_server(box, unit.replace("-env ", "-env TLS=tls.serial_number -env ", 1))
     assert get() == "1"
 
@@ -79,6 +79,16 @@ def test_releases_switch_without_a_gap_and_the_journal_says_why(own_box, shell):
             sender.result()
     assert box.restarts("myapp") == 0
     assert box.sh("runuser -u myapp -- leasekeeper get tls serial_number") in shell(code("private key has leaked", "journalctl"))
+
+    # The texts differ in length, so that Python never mistakes its cached bytecode for the new release.
+    for text, command in (("restarted", "systemctl restart"), ("reloaded", "systemctl kill")):
+        box.put("/srv/myapp/current/app.py", RELEASE.format(text))
+        shell(code("new release", command))
+        wait_until(f"the {text} release", lambda text=text: get() == text)
+    user = box.sh("runuser -u myapp -- leasekeeper get db username")
+    box.try_sh("leasekeeper rotate -no-wait db")  # The rate limit may delay it.
+    wait_until("the user to be dropped", lambda: user not in own_box.mariadb.users("notes"), 180)
+    assert get() == "reloaded" and box.restarts("myapp") == 0
 
 
 def test_password_file_is_private_and_follows_a_rotation(own_box, shell):
@@ -114,6 +124,7 @@ def test_cron_a_colleague_and_migrations_use_their_own_accounts(own_box, shell):
     shell(code("migrations their own", "runuser"))
     shell("mysql -e 'SELECT id FROM notes.tags'")
     shell("runuser -u myapp -- leasekeeper get migrate", "...permission denied...")
+    shell("runuser -u migrate -- cat /run/leasekeeper/out/tls.pem", "...Permission denied")
 
     wait_until("cron to run the job", lambda: own_box.mariadb.sql("SELECT 1 FROM notes.notes WHERE text LIKE 'v-%'"), 180)
 

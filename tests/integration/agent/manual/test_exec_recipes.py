@@ -10,7 +10,7 @@ import urllib.request
 import pytest
 
 from daemons import base_env, bin_dir
-from lease_support import CALM, user_of
+from lease_support import CALM, reload, user_of
 from manual import code_of, replace_all
 from operating import background, code, output_of, run
 from recipes import section
@@ -42,6 +42,22 @@ while not os.path.exists(user) and not os.path.exists("test-ended"):
 with pymysql.connect(unix_socket={socket!r}, database={database!r}, user=user, password=os.environ["DB_PASSWORD"]) as db:
     db.cursor().execute("INSERT INTO notes (text) VALUES (%s)", [user])
     db.commit()
+"""
+# It loads its release at the start and on SIGHUP, and logs in for each request.
+RELEASED_SERVER = """#!/usr/bin/python3
+import os, signal, wsgiref.simple_server, pymysql
+def load(*_):
+    global release
+    release = int(open("release").read())
+def application(environ, start_response):
+    with pymysql.connect(unix_socket={socket!r}, database={database!r}, user=os.environ["DB_USER"],
+                         password=os.environ["DB_PASSWORD"]) as db:
+        db.cursor().execute("SELECT 1 FROM notes")
+    start_response("200 OK", [])
+    return [b"%d" % release]
+load()
+signal.signal(signal.SIGHUP, load)
+wsgiref.simple_server.make_server("127.0.0.1", int(os.environ["PORT"]), application).serve_forever()
 """
 
 
@@ -174,3 +190,48 @@ def test_cron_job_runs_once_and_does_not_wait_forever(stand, home):
         assert job.popen.wait(60) == 0 and stand.table() == [user] and "draining" not in job.log_text()
     assert agent.stop() == 0
     assert run(stand, script.replace("timeout 5m", "timeout 1s")).returncode == 1
+
+
+@pytest.mark.slow
+def test_good_release_survives_rotations_and_a_broken_one_ends_the_service(stand, home):
+    """tests/deploy runs these answers with systemd and gunicorn."""
+    agent, port = stand.provision(**CALM).start_agent(grace="1s", mint_burst=20), free_port()
+    for name in ("1", "2", "broken"):
+        (home / "releases" / name).mkdir(parents=True)
+        (home / "releases" / name / "release").write_text(name)
+    (home / "current").symlink_to("releases/1")
+    install(home / "server", RELEASED_SERVER.format(**stand.dbinfo()))
+    command = section("A unit for a server")[0].partition("ExecStart=")[2].partition(" -- ")[0].replace(":8000", f":{port}")
+    command += f" -- sh -c '{code('rotation deploy', 'cd ')} exec server'".replace("/srv/myapp", str(home))
+    deploy = code("rotation deploy", "ln ").replace("/srv/myapp", str(home))
+
+    def release():
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{port}/", timeout=60) as response:
+            return int(response.read())
+
+    def wait_for_switch(number):
+        wait_until(f"only release {number} and its user", lambda: release() == number and stand.users() == {user_of(stand)}, 120, 0.2)
+        assert release() == number
+
+    with background(stand, "server", as_application(home, command)) as server:
+        server.wait_for("the first check", lambda: "GET /health" in server.log_text())
+        assert release() == 1
+        output_of(stand, deploy)
+        wait_for_switch(2)
+
+        (home / "current/release").write_text("3")
+        server.send(signal.SIGHUP)
+        wait_for_switch(3)
+        rotate(stand)
+        wait_for_switch(3)
+
+        output_of(stand, deploy.replace("releases/2", "releases/broken"))
+        wait_until("health to report the broken release", lambda: output_of(stand, "leasekeeper health").startswith("degraded"))
+        assert release() == 3
+        output_of(stand, deploy.splitlines()[0])
+        wait_for_switch(3)
+
+        agent.config.db_extra = 'keep_limit = "5s"'
+        assert reload(agent).status == 200
+        output_of(stand, deploy.replace("releases/2", "releases/broken"))
+        assert server.popen.wait(120) == 1

@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import textwrap
@@ -14,7 +15,7 @@ import pytest
 from daemons import base_env
 from lease_support import CALM, Made, accessor, audit_time, block, relaunch, reload, status_of, token_lives, unix_time, user_of
 from manual import code_of, replace_all
-from operating import add_blocks, answers, background, code, output_of, restart, run
+from operating import PAGE, add_blocks, answers, background, code, output_of, restart, run
 from servers import TOP, free_port, wait_until
 
 pytestmark = pytest.mark.vault
@@ -30,6 +31,13 @@ def test_no_answer_exceeds_150_words():
     """Commands count, but the heading and the code fences do not."""
     lengths = {heading: len(re.sub(r"```\w*", "", text).split()) for heading, text in answers().items()}
     assert lengths and not {heading: words for heading, words in lengths.items() if words > 150}
+
+
+@pytest.mark.quick
+def test_opening_links_to_every_answer():
+    opening = pathlib.Path(TOP, PAGE).read_text().partition("\n## ")[0]
+    anchors = [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in answers()]
+    assert re.findall(r"\]\(#(.*?)\)", opening) == anchors
 
 
 @pytest.mark.root
@@ -142,6 +150,8 @@ def test_backup_keeps_a_new_user_across_rotations(stand):
         run(stand, "leasekeeper rotate db")  # It may have to wait for the grace period.
         wait_until("a later user to be dropped", lambda: second not in stand.users())
         assert user in stand.users() and job.running() and job.log_text().count("user=") == 1
+    assert agent.stop() == 0
+    assert run(stand, script.splitlines()[1].replace("-start-timeout 5m", "-start-timeout 1s")).returncode == 1
 
 
 def sourced(shell, path):
@@ -263,6 +273,26 @@ def test_expired_secret_id_in_a_file_is_replaced_without_a_restart(stand):
     agent.launch().wait_log(code(task, "invalid"))
     output_of(stand, code(task, "vault write"))
     store = code("replace the secret ID", "# systemd\nid=").partition("# Compose\n")[2]
-    output_of(stand, store, **{"role/myapp": f"role/{stand.names.role}", code(task, "agent/"): agent.dir / "secret-id"})
+    output_of(stand, store, **{"role/myapp": f"role/{stand.names.role}", "agent/secret-id": agent.dir / "secret-id"})
     agent.wait_ready()
     assert stand.users() == {user_of(stand)}
+
+
+@pytest.mark.slow
+def test_each_instance_uses_only_its_own_vault(stand, own_stand):
+    """The shell has the production Vault's variables. tests/deploy starts instances with their units."""
+    production, staging = stand.provision(**CALM), own_stand.provision(**CALM)
+    production.start_agent()
+    agent = staging.start_agent(wrapped=False)
+    instance = {"/run/leasekeeper.d/staging": agent.run_dir, "/etc/leasekeeper.d/staging": agent.conf,
+                "runuser -u leasekeeper-staging --": shlex.join(agent.prefix), "leasekeeperd ": f"{agent.program} "}
+    assert staging.users() == {output_of(production, replace_all(code("two Vaults", "runuser -u myapp"), instance))}
+
+    def production_saw_the_secret_id():
+        digest = production.vault.write("sys/audit-hash/file", {"input": agent.read("secret-id")})["data"]["hash"]
+        return f'"secret_id":"{digest}"' in pathlib.Path(production.bao.audit_log).read_text()
+
+    check = replace_all(code("two Vaults", "runuser -u leasekeeper-staging"), instance)
+    output_of(production, check)
+    assert not production_saw_the_secret_id()
+    assert run(production, check.replace("env -i", "env")).returncode == 1 and production_saw_the_secret_id()

@@ -14,7 +14,7 @@ import pytest
 
 from lease_support import CALM, accessor, set_role, status_of, token_lives, unix_time
 from manual import replace_all
-from operating import background, code, output_of
+from operating import background, code, output_of, run
 from pool_fixture import PoolFixture
 from postgresql import PostgreSql
 from servers import free_port, new_database, wait_until
@@ -78,6 +78,19 @@ class Site:
     def wait_for_new(self, name, old):
         wait_until(f"a new version of {name}", lambda: self.get(name) != old)
 
+    def assert_survives_rotation(self, mount=None):
+        """Check the application after the agent has dropped its user, and again after Vault has revoked the next one."""
+        old = self.get("db")
+        self.sh("leasekeeper rotate db")
+        wait_until("the replaced user to be dropped", lambda: not self.can_query(old))
+        assert self.can_query()
+        revoked = self.get("db")
+        self.vault.write(f"sys/leases/revoke-prefix/{mount or self.names.database_mount}/creds", {"sync": True})
+        assert not self.can_query(revoked)
+        self.sh("leasekeeper rotate db")
+        assert self.can_query()
+        wait_until("good health", lambda: self.health() == "ok")
+
     def certificate_hours(self):
         return round((unix_time(self.stand.secret("tls")["expires_at"]) - time.time()) / HOUR)
 
@@ -138,6 +151,18 @@ def test_program_follows_the_database_to_a_new_server(site, scratch):
         assert site.can_query() and site.database.users() == {site.get("db")["username"]}
         site.agent.wait_log("is revoked")
         assert old["username"] in old_server.users()
+        site.assert_survives_rotation()
+
+
+def test_address_does_not_change_before_a_delayed_user(site):
+    """A rotation waits for the grace period of the previous one."""
+    site.agent.edit('grace = "1s"', 'grace = "5m"')
+    site.sh("leasekeeper reload")
+    assert site.can_query()
+    site.sh(f"leasekeeper rotate db; vault kv patch kv/notes/dbinfo port={free_port()}")
+    before = site.secrets()
+    assert run(site.stand, "set +e\n" + code("database moves", "leasekeeper rotate")).returncode == 1
+    assert site.secrets() == before and site.can_query()
 
 
 @pytest.mark.slow
@@ -178,15 +203,13 @@ def test_vaults_database_password_is_changed_and_repaired(site):
     names, old = site.names, site.get("db")
     site.follow("Vault's database account", "vault write -f")
     assert site.can_query(old)
-    site.sh("leasekeeper rotate db")
-    wait_until("the old user to be dropped", lambda: not site.can_query(old))
+    site.assert_survives_rotation()
 
     site.database.sql(f"ALTER USER '{names.database_user}' IDENTIFIED BY 'from-the-backup'")
     site.database.kill_user(names.database_user)
     assert "Access denied" in site.vault.raw("GET", names.creds_path)[1]
     site.follow("Vault's database account", "password=")
-    site.sh("leasekeeper rotate db")
-    assert site.can_query()
+    site.assert_survives_rotation()
 
 
 @pytest.mark.slow
@@ -207,14 +230,14 @@ def test_scheduled_rotations_work_after_the_changes(site):
 @pytest.mark.mysql
 def test_only_leftover_users_are_dropped(site):
     prefix = f"v-approle-{site.names.database_role}"
-    for hours in (23, 25):
-        site.sh(f"""mysql -e "SET timestamp = {int(time.time()) - hours * HOUR}; CREATE USER '{prefix}-{hours}' IDENTIFIED BY 'x'" """)
+    for suffix, hours in (("23", 23), ("25", 25), ("ro-25", 25)):  # The last user belongs to another role.
+        site.sh(f"""mysql -e "SET timestamp = {int(time.time()) - hours * HOUR}; CREATE USER '{prefix}-{suffix}' IDENTIFIED BY 'x'" """)
     script = code("leftover", "mysql -N")
     if site.database.kind == "mysql":
         script = re.sub("JSON_VALUE[^;]*", code("leftover", "password_last"), script)
         script = script.replace("mysql.global_priv", code("leftover", "mysql.user"))
     site.database.sql(site.sh(script))
-    assert site.stand.users() == {f"{prefix}-23", site.get("db")["username"]} and site.can_query()
+    assert site.stand.users() == {f"{prefix}-23", f"{prefix}-ro-25", site.get("db")["username"]} and site.can_query()
 
 
 def test_new_lifetimes_apply_after_a_rotation(site):
@@ -302,14 +325,16 @@ def test_kv_secret_moves_to_another_path(site):
 def test_moving_mounts_interrupts_only_the_database_user(site):
     before, names = site.secrets(), site.names
     for mount in (names.database_mount, names.kv2_mount, names.pki_mount):
-        site.sh(code("another path", "vault secrets move").replace("database shop-db", f"{mount} {mount}-new"))
+        site.sh(code("another path", "vault secrets move").replace("kv shop-kv", f"{mount} {mount}-new"))
         site.agent.edit(f'"{mount}/', f'"{mount}-new/')
     assert site.secrets() == before and not site.can_query()
     site.follow("another path", "leasekeeperd policy")
     wait_until("a working user", site.can_query)
     site.wait_for_new("tls", before["tls"])
     assert site.is_trusted("localhost", site.stand.pair.root_ca)
-    wait_until("good health", lambda: site.health() == "ok")
+    site.sh("leasekeeper rotate dbinfo; leasekeeper rotate tls")
+    site.assert_survives_rotation(f"{names.database_mount}-new")
+    assert site.is_trusted("localhost", site.stand.pair.root_ca)
 
 
 @pytest.mark.slow

@@ -1,7 +1,6 @@
 """The answers of docs/OPERATING.md that change Vault or the database, on the setup that Getting started leaves behind."""
 
 import json
-import os
 import pathlib
 
 import pytest
@@ -67,22 +66,12 @@ def test_grant_needs_vaults_privilege_and_a_rotation(reader, pair):
     paste(reader, rotate)
     assert application_may(reader, update) and other_settings() == before
 
-
-def test_only_migrations_may_create_tables(reader, pair, user):
-    """tests/deploy runs this answer with separate accounts."""
-    block = code("migrations their own", "secret").replace('user = "migrate"', f'user = "{os.geteuid()}"')
-    paste(reader, f"echo '{block}' >>/etc/leasekeeper/agent.hcl")
-    try:
-        paste(reader, code("migrations their own", "useradd"))
-        migrate = code("migrations their own", "runuser").replace("/opt/migrate", f"sh -c '{MYSQL}'")
-        paste(reader, f"echo 'CREATE TABLE tags (id INT)' | {migrate}")
-        assert "tags" in paste(reader, "mysql -e 'SHOW TABLES' notes") and len(pair.mariadb.users("migrate")) == 1
-        paste(reader, "leasekeeper rotate db")
-        assert paste(reader, "leasekeeper get db username") != user
-        assert not application_may(reader, "CREATE TABLE other (id INT)")
-    finally:
-        paste(reader, "vault lease revoke -sync -prefix database/creds/migrate")
-        pair.mariadb.sql("REVOKE ALL ON notes.* FROM vault")
+    granted = paste(reader, "leasekeeper get db username")
+    paste(reader, "leasekeeper rotate db")
+    wait_until("the first user with the grant to be dropped", lambda: granted not in pair.mariadb.users("notes"))
+    assert application_may(reader, update)
+    paste(reader, code("password has leaked", "vault lease revoke"))
+    assert application_may(reader, update) and not application_may(reader, "DELETE FROM notes")
 
 
 def test_restore_leaves_only_a_new_user(reader, pair, user):
