@@ -1,7 +1,7 @@
 """A pytest plugin with the tests of the previous release that must fail on this checkout. quick.py loads it.
 
 Each entry is a deliberate correction, and quotes docs/CHANGELOG.md as its reason. Any other failure means that a working setup
-has broken. Empty the list when releases.py gets a new release.
+has broken. Empty both lists when releases.py gets a new release.
 """
 
 import dataclasses
@@ -20,7 +20,22 @@ class Failure:
 EXPECTED: dict[str, Failure] = {
     "test_aws_login.py::test_wrong_signature_is_refused_and_the_quoted_token_is_not_logged":
         Failure("assert 'SignatureDoesNotMatch</Code>", "A credential that an error quotes becomes `<hidden>`"),
+} | {
+    f"test_command_lines.py::test_a_wrong_command_line_is_named[leasekeeper {line}]":
+        Failure(error, "A usage error names its mistake and the help that applies")
+    for line, error in {
+        "get": "get requires the name of a secret",
+        "get db user password": "unexpected argument password",
+        "watch": "watch requires the name of a secret",
+        "rotate -now": "unknown option -now",
+        "reload db": "unexpected argument db",
+        "health db": "unexpected argument db",
+        "explain -user": "-user requires a value",
+        "explain -user root -pid 1": "-user cannot be combined with -pid",
+    }.items()
 }
+# This command line is now valid and names no socket, so the test would contact any agent that runs on the host.
+NOT_RUN = {"test_command_lines.py::test_a_wrong_command_line_is_named[leasekeeper status db]"}
 
 
 def name_of(test):
@@ -34,7 +49,8 @@ def pytest_collection_modifyitems(items):
     """An entry without a quick test is stale. The check precedes the selection by -k."""
     collected = list(items)
     yield
-    if stale := set(EXPECTED) - {name_of(item) for item in collected if item.get_closest_marker("quick")}:
+    items[:] = [item for item in items if name_of(item) not in NOT_RUN]
+    if stale := (set(EXPECTED) | NOT_RUN) - {name_of(item) for item in collected if item.get_closest_marker("quick")}:
         raise pytest.UsageError(f"expected_failures.py lists {min(stale)}, which is not a quick test of the previous release")
 
 
