@@ -210,6 +210,21 @@ def test_ssl_context_serves_the_newest_certificate_from_memory(pool, client, bac
     assert files == {"/memfd:leasekeeper-tls (deleted)"}
 
 
+@pytest.mark.parametrize("form", [list, "\n".join], ids=["list", "string"])
+def test_ssl_context_sends_the_chain_of_a_certificate_in_kv(pool, client, form):
+    def pki(path, **body):
+        return pool.vault.write(f"{pool.mount}-pki/{path}", body)["data"]
+
+    _, root = certificate_block(pool)
+    request = pki("intermediate/generate/internal", common_name="Issuer", key_type="ec")
+    signed = pki("root/sign-intermediate", csr=request["csr"], common_name="Issuer", ttl="24h")
+    (issuer,) = pki("intermediate/set-signed", certificate=signed["certificate"])["imported_issuers"]
+    data = pki(f"issuer/{issuer}/issue/app", common_name="localhost", ttl="1h")
+    path = pool.write_static_secrets({"tls": {**data, "ca_chain": form(data["ca_chain"])}})["tls"]
+    pool.start_agent(more=f'secret "tls" {{\n path = "{path}"\n allow {{ user = "@UID" }}\n}}')
+    assert handshake(client.server_ssl_context("tls"), root)[0] == int(data["serial_number"].replace(":", ""), 16)
+
+
 def test_ssl_context_logs_a_changed_key_type(pool, client, caplog):
     def is_served(context):
         return handshake(context, ca)[0] == int(client.get("tls").data["serial_number"].replace(":", ""), 16)

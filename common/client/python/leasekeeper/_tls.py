@@ -67,10 +67,13 @@ class ServerContext(ssl.SSLContext):
         data = secret.data
         if not data.get("certificate") or not data.get("private_key"):
             raise Error(f"secret {secret.name} is not a TLS certificate: it needs the fields certificate and private_key")
+        chain = data.get("ca_chain") or []
+        if isinstance(chain, str):  # A certificate in KV often has its chain in one string.
+            chain = [chain]
         # The ssl module reads keys only from a path. This file exists only in memory.
         with open(_memfd_create("leasekeeper-tls"), "w", encoding="utf-8") as file:
             try:
-                file.write("\n".join([data["private_key"], data["certificate"], *(data.get("ca_chain") or ())]))
+                file.write("\n".join([data["private_key"], data["certificate"], *chain]))
                 file.flush()
                 path = f"/proc/self/fd/{file.fileno()}"
                 # A mismatched key would leave this context unusable, so a scratch context tries the pair first.
