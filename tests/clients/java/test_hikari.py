@@ -64,7 +64,7 @@ def manage_faulty_source(java, pool, fault, gate=None, **settings):
 
 
 def test_retry_schedules_error_classes_and_url_forms():
-    result = subprocess.run(["java", *JAVA_OPTIONS, "-cp", classpath(), "leasekeeper.RuleChecks"],
+    result = subprocess.run(["java", *JAVA_OPTIONS, "-cp", classpath(), "leasekeeper.RuleChecks", TOP / "tests/data/sql-errors.txt"],
                             capture_output=True, text=True, timeout=300, check=False)
     assert result.stdout.endswith("all checks passed\n"), result.stderr
 
@@ -104,6 +104,44 @@ def test_working_version_is_kept_while_a_test_login_hangs(pool, java):
     pool.request_rotation()
     wait_until("the hold", lambda: '"keep:' in pool.agent.ask("GET", "status").text, 60)
     assert java("query", USER) == old
+
+
+def test_versions_are_kept_while_closing_a_connection_hangs(pool, java, tmp_path):
+    manage_faulty_source(java, pool, "close-hangs", gate=tmp_path / "gate", maximumPoolSize=1)
+    for versions in range(2, 6):  # HikariCP's own thread takes the first connection, and its queue the second.
+        old = java("query", USER)
+        pool.request_rotation()
+        wait_until("the switch", lambda count=versions: java.log().count("new connections use") == count, 60)
+        wait_until("the eviction", lambda old=old: java("query", USER) != old, 60)
+    pool.restart_agent()
+    wait_until("the hold", lambda: '"keep:' in pool.agent.ask("GET", "status").text, 60)
+    (tmp_path / "gate").touch()
+    wait_until("the old users to be dropped", lambda: len(pool.users()) == 1, 60)
+
+
+def connector_j_url(pool, hosts=1):
+    addresses = ",".join([f"{pool.host}:{pool.port}"] * hosts)
+    return f"jdbc:mysql://{addresses}/{pool.database}?sslMode=DISABLED&allowPublicKeyRetrieval=true"
+
+
+@pytest.mark.parametrize("pool", ["mysql"], indirect=True)
+def test_statement_on_a_new_connection_does_not_keep_the_old_user(pool, java):
+    java.manage(pool, jdbcUrl=connector_j_url(pool, hosts=2))
+    old = java("begin", f"SELECT {pool.login}")
+    pool.request_rotation()
+    sessions = f"SELECT 1 FROM information_schema.PROCESSLIST WHERE DB = '{pool.database}'"
+    wait_until("the eviction", lambda: len(pool.connected_users()) == 2 and len(pool.sql(f"{sessions} AND USER = '{old}'")) == 1, 60)
+    java.start_load("DO SLEEP(600)", threads=1)
+    wait_until("the statement", lambda: pool.sql(f"{sessions} AND INFO LIKE 'DO SLEEP%' AND TIME >= 1"), 60)
+    java("commit")
+    wait_until("the old user to be dropped", lambda: old not in pool.users(), 60)
+
+
+@pytest.mark.parametrize("pool", ["mysql"], indirect=True)
+def test_revoked_user_is_replaced_although_auto_reconnect_hides_the_refusal(pool, java):
+    java.manage(pool, jdbcUrl=connector_j_url(pool) + "&autoReconnect=true&maxReconnects=1&initialTimeout=1")
+    java.start_load(pool.insert, threads=1)
+    pool.revoke_behind_agent()
 
 
 @pytest.mark.slow

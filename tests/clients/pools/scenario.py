@@ -196,9 +196,31 @@ class Scenario(PoolFixture):
         return log.count(f'authentication failed for user "{user}"' if self.is_postgresql else f"Access denied for user '{user}'")
 
 
+class Firewall:
+    """Drops the idle connections of a relay without notifying either side. New connections pass."""
+
+    def __init__(self) -> None:
+        self.last_used: dict[socket.socket, float] = {}
+        self.dropped: set[socket.socket] = set()
+        self.stuck: set[socket.socket] = set()  # The dropped connections that a peer has since tried to use or close.
+        self.removed = threading.Event()
+
+    def drop_idle(self, since: float) -> None:
+        self.dropped = {connection for connection, used in self.last_used.copy().items() if used < since}
+
+    def are_all_stuck(self) -> bool:
+        return all(connection in self.stuck or connection.fileno() < 0 for connection in self.dropped)
+
+    def on_traffic(self, connection: socket.socket) -> None:
+        self.last_used[connection] = time.monotonic()
+        if connection in self.dropped:
+            self.stuck.add(connection)
+            self.removed.wait()
+
+
 @contextlib.contextmanager
 def relay(target: str | tuple[str, int], admit: Callable[[], bool] = lambda: True,
-          rewrite: Callable[[bytes], bytes] = lambda data: data) -> Iterator[Any]:
+          rewrite: Callable[[bytes], bytes] = lambda data: data, firewall: Firewall | None = None) -> Iterator[Any]:
     """Yield the address of a relay to a UNIX socket or a TCP port. It closes a new connection unless admit() returns True."""
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
@@ -207,7 +229,12 @@ def relay(target: str | tuple[str, int], admit: Callable[[], bool] = lambda: Tru
             with socket.socket(self.request.family) as upstream, contextlib.suppress(OSError):
                 upstream.connect(target)
                 peers = {upstream: self.request, self.request: upstream}
-                while data := (source := select.select(list(peers), [], [])[0][0]).recv(65536):
+                while True:
+                    source = select.select(list(peers), [], [])[0][0]
+                    if firewall:
+                        firewall.on_traffic(self.request)
+                    if not (data := source.recv(65536)):
+                        return
                     peers[source].sendall(rewrite(data))
 
     with (socketserver.ThreadingUnixStreamServer(f"{target}.{next(_numbers)}", Handler) if isinstance(target, str)
@@ -235,12 +262,15 @@ def agent_without_keep(scenario: Scenario) -> Iterator[tuple[str, threading.Even
 
 
 @contextlib.contextmanager
-def database_relay(scenario: Scenario, admit: Callable[[], bool]) -> Iterator[dict[str, object]]:
+def database_relay(scenario: Scenario, admit: Callable[[], bool] = lambda: True,
+                   firewall: Firewall | None = None) -> Iterator[dict[str, object]]:
     """Yield the settings of a pool whose logins pass through admit(). The pools close before the relay does."""
     with contextlib.ExitStack() as stack:
-        _, port = stack.enter_context(relay((scenario.host, scenario.port), admit))
-        path = "" if scenario.is_postgresql else stack.enter_context(relay(str(scenario.server.socket), admit))
+        _, port = stack.enter_context(relay((scenario.host, scenario.port), admit, firewall=firewall))
+        path = "" if scenario.is_postgresql else stack.enter_context(relay(str(scenario.server.socket), admit, firewall=firewall))
         stack.callback(scenario.close_pools)
+        if firewall:
+            stack.callback(firewall.removed.set)
         yield {"port": port, "db_socket": path}
 
 

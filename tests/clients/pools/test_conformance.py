@@ -9,7 +9,7 @@ import time
 import pytest
 
 from driver import DriverError
-from scenario import UNLISTED, SlowLogins, agent_without_keep, database_relay, new_password, pool_behind_relay, wait_until
+from scenario import UNLISTED, Firewall, SlowLogins, agent_without_keep, database_relay, new_password, pool_behind_relay, wait_until
 from programs import Failed
 
 on_postgresql = pytest.mark.only(condition=lambda driver, server: server == "postgresql")
@@ -98,10 +98,15 @@ def test_pool_makes_room_for_the_test_login_on_a_full_server(scenario):
 # Long work
 
 
+def start_with_short_grace(scenario):
+    """Start the agent with a second secret, "clock", that has the same grace period."""
+    clock = f'secret "clock" {{\n path = "{scenario.path}"\n grace = "15s"\n mint_burst = 100\n allow {{ user = "@UID" }}\n}}'
+    return scenario.start_agent(grace="15s", more=clock)
+
+
 @with_library
 def test_transaction_outlives_the_grace_period_and_another_rotation(scenario):
-    clock = f'secret "clock" {{\n path = "{scenario.path}"\n grace = "15s"\n mint_burst = 100\n allow {{ user = "@UID" }}\n}}'
-    pool = scenario.start_agent(grace="15s", more=clock).open()
+    pool = start_with_short_grace(scenario).open()
     old = pool.begin("migration")
     scenario.wait_until_kept(scenario.publish())
     # The other secret's lease is replaced later, so its revocation shows that the grace period has passed.
@@ -148,6 +153,56 @@ def test_pool_works_with_an_agent_that_lacks_the_keep_request(scenario):
         scenario.wait_until_retired()
         assert scenario.requests("keep") == 0
         scenario.close_pools()
+
+
+# A driver that blocks
+
+
+@with_library
+@pytest.mark.slow
+def test_statement_outlasts_the_grace_period_with_several_hosts(scenario):
+    pool = start_with_short_grace(scenario).open(hosts=2)
+    pool("query", scenario.insert)
+    update = "UPDATE ledger SET login = 'updated' WHERE id = 1"
+    old = pool.begin("lock")
+    pool("run", "lock", update)
+    pool("load", 1, 50, update)
+    running = ("pg_stat_activity WHERE state = 'active' AND query" if scenario.is_postgresql
+               else "information_schema.PROCESSLIST WHERE INFO")
+    wait_until("the statement to wait for the lock", lambda: scenario.sql(f"SELECT 1 FROM {running} LIKE 'UPDATE ledger%'"))
+    scenario.publish()
+    assert scenario.agent.ask("GET", "secrets/clock").status == 200
+    scenario.publish("clock")
+    wait_until("the grace period to pass", lambda: scenario.status("clock")["state"] == "valid")
+    assert old in scenario.users()
+    wait_until("the pool to switch", lambda: pool.user() != old)
+    pool("commit", "lock")
+    assert pool.stop_load_without_failure()
+    scenario.wait_until_retired()
+    assert old not in scenario.users()
+
+
+@pytest.mark.slow
+def test_pool_rotates_after_a_firewall_has_dropped_its_idle_connections(scenario, driver):
+    firewall = Firewall()
+    with database_relay(scenario.start_agent(), firewall=firewall) as address:
+        pool = scenario.open(**address)
+        (old,) = pool.fill(3) | {pool.user()}
+        wait_until("the acknowledgement", lambda: scenario.requests("ack"))
+        idle_since = time.monotonic()
+        if driver.is_library:
+            pool.begin("busy")
+        firewall.drop_idle(idle_since)
+        version = scenario.publish()
+        if driver.closes_idle:  # A query on a dropped connection would hang even without a rotation.
+            wait_until("the pool to close its idle connections", firewall.are_all_stuck)
+        if driver.is_library:
+            scenario.restart_agent()  # The pool must now repeat its request.
+            scenario.wait_until_kept(version)
+            wait_until("the pool to switch", lambda: old not in pool.fill(2))
+            pool("commit", "busy")
+        scenario.wait_until_retired()
+        assert pool.fill(3) == scenario.users() != {old}
 
 
 # A new version that does not work
@@ -238,6 +293,28 @@ def test_pool_starts_although_the_current_version_is_revoked(scenario):
     scenario.vault.write(f"sys/leases/revoke-prefix/{scenario.path}", {"sync": True})
     scenario.open().start_load()
     scenario.wait_for_commit(other_than={old})
+
+
+@on_mysql
+def test_pool_starts_although_the_password_has_expired(scenario):
+    (old,) = scenario.start_agent().users()
+    scenario.sql(f"ALTER USER {old} PASSWORD EXPIRE")
+    scenario.open().start_load()
+    scenario.wait_for_commit(other_than={old})
+
+
+@pytest.mark.slow
+def test_outage_causes_no_reject_although_the_user_has_the_name_of_the_host(scenario):
+    def hang_up():
+        attempts.append(time.monotonic())
+        return False
+
+    attempts = []
+    start_with_kv(scenario, {"username": scenario.host, "password": new_password()})
+    with database_relay(scenario, hang_up) as address:
+        scenario.open(**address).start_load(workers=1, pause_ms=200)
+        wait_until("several steps of the retry schedule", lambda: attempts and attempts[-1] - attempts[0] > 3)
+        assert scenario.requests("reject") == 0
 
 
 def test_locked_expired_and_dropped_users_are_replaced_although_their_leases_are_valid(scenario, time_limit):

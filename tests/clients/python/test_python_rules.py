@@ -6,8 +6,10 @@ import types
 
 import pytest
 
+from agent_support import TOP
+
 from leasekeeper import Client, Secret, _rotation
-from leasekeeper._sql_errors import Failure, classify
+from leasekeeper._sql_errors import Failure, classify, lacks_privilege
 
 pytestmark = pytest.mark.quick
 
@@ -18,15 +20,31 @@ def postgresql(sqlstate, message=""):
     return error
 
 
+def forms_of(code):
+    """Return the error as PyMySQL and MariaDB's connector raise it, or as psycopg and pg8000 do."""
+    if len(code) == 5:
+        return [postgresql(code), Exception({"S": "FATAL", "C": code})]
+    error = Exception("message")
+    error.errno, error.sqlstate = int(code), "HY000"
+    return [Exception(int(code), "message"), error]
+
+
+def test_errors_match_the_shared_table():
+    lines = [line.split() for line in (TOP / "tests/data/sql-errors.txt").read_text().splitlines() if line[:1].isdigit()]
+    rows = {str(number): ["other", "no"] for number in range(1000, 10000)} | {fields[0]: fields[1:3] for fields in lines}
+    failures = {"password": Failure.WRONG_PASSWORD, "refused": Failure.REFUSED, "full": Failure.FULL, "other": None}
+    for code, (login, statement) in rows.items():
+        for error in forms_of(code):
+            assert classify(error) is failures[login], code
+            assert statement == "-" or lacks_privilege(error) == statement.startswith("yes"), code
+
+
 def test_login_errors_are_classified():
     expected = {
-        Failure.WRONG_PASSWORD: [Exception(1045, ""), Exception(1698, ""), postgresql("28P01"),
-                                 postgresql("08P01", "SASL authentication failed")],
-        Failure.REFUSED: [*(Exception(code, "") for code in (1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151)),
-                          postgresql("28000"), postgresql("42501"), postgresql("08P01", "no such user"),
+        Failure.WRONG_PASSWORD: [postgresql("08P01", "SASL authentication failed")],
+        Failure.REFUSED: [postgresql("08P01", "no such user"),
                           postgresql(None, 'role "a" does not exist'), postgresql(None, 'permission denied for database "a"')],
-        Failure.FULL: [*(Exception(code, "") for code in (1040, 1203, 1226)), postgresql("53300"),
-                       postgresql(None, "sorry, too many clients already"), postgresql(None, "connection slots are reserved")],
+        Failure.FULL: [postgresql(None, "sorry, too many clients already"), postgresql(None, "connection slots are reserved")],
         None: [Exception(2003, ""), ConnectionRefusedError(111, "refused"), TimeoutError(), postgresql("08P01", "bad packet"),
                postgresql("3D000", 'database "pg_hba.conf" does not exist'), postgresql(None, 'database "a" does not exist')],
     }
@@ -91,6 +109,28 @@ def test_wrong_password_is_retried_until_the_database_heals(monkeypatch, options
     assert sim.logins[:6] == logins
     sim.accepted = "1"
     assert sim.run(60) == 1
+
+
+@pytest.mark.parametrize(("error", "is_suspect"), [
+    (Exception(1275, "Server is running in --secure-auth mode, but 'app'@'h' has a password in the old format"), True),
+    (Exception(2059, "Authentication plugin 'dialog' not configured"), True),
+    (RuntimeError("'pynacl' package is required for ed25519_password auth method"), True),
+    (Exception('connection to server at "app", port 5432 failed: FATAL:  Rolle »app« existiert nicht'), True),
+    (Exception('connection to server at "app", port 5432 failed: Connection refused'), False),
+    (Exception('connection to server on socket "/run/app/.s.PGSQL.5432" failed: No such file or directory'), False),
+    (Exception('could not translate host name "app" to address'), False),
+    (Exception('FATAL:  database "app" is not currently accepting connections'), False),
+    (Exception(2003, "Can't connect to MySQL server on 'app-plugins' (timed out)"), False),
+    (Exception(1047, "WSREP has not yet prepared node for application use"), False),
+    (Exception(1226, "User 'app' has exceeded the 'max_user_connections' resource"), False),
+])
+def test_hidden_refusal_is_reported_but_an_outage_is_not(monkeypatch, error, is_suspect):
+    sim, reasons = Simulation(monkeypatch, error, grace_ms=30000), set()
+    sim.stream.post = lambda action, version, reason: reasons.add(reason)
+    sim.run(10)
+    assert reasons == ({"suspect"} if is_suspect else set())
+    sim.accepted = "1"
+    assert sim.run(10) == 1
 
 
 def test_lockout_limit_stops_retries_until_a_new_version(monkeypatch, caplog):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import concurrent.futures
 import contextlib
 import functools
 import itertools
@@ -152,7 +153,10 @@ class Rotation:
         return self.subscription.client._lock  # Finalizers take locks in any order, so there is only one.
 
     def retire(self, sessions: list[Any]) -> None:
-        """Close those of the retired sessions that are not in use. This is called repeatedly until all are closed."""
+        """Close those of the retired sessions that are not in use. This is called repeatedly until all are closed.
+
+        The calling thread also keeps the leases, so a call that can block must go through call_in_thread() or call_on_loop().
+        """
         raise NotImplementedError
 
     def is_closed(self) -> bool:
@@ -528,6 +532,22 @@ class Rotation:
             error = caught
         session.is_open = False
         return session.version is not None, error
+
+
+def call_in_thread(function: Callable[[], object]) -> concurrent.futures.Future[None]:
+    """Start function() in a new thread, log its failure, and return its future."""
+    def call() -> None:
+        try:
+            function()
+        except Exception:
+            log.exception("cannot close the connections of a replaced version, retrying")
+            time.sleep(5)
+        finally:
+            future.set_result(None)
+
+    future: concurrent.futures.Future[None] = concurrent.futures.Future()
+    start_thread("close", call)
+    return future
 
 
 def call_on_loop(loop: asyncio.AbstractEventLoop, function: Callable[[], Awaitable[object]]) -> Any:

@@ -10,12 +10,14 @@ class Failure(enum.Enum):
     """Why a login failed: the error numbers and SQLSTATEs, and the messages for libpq and PgBouncer, which give no SQLSTATE."""
 
     WRONG_PASSWORD = "1045|1698|28P01", "authentication failed"
-    REFUSED = ("1044|1130|1251|1524|1820|1862|3118|3955|4150|4151|28...|42501",
+    REFUSED = ("1044|1130|1251|1524|1820|1862|3118|3955|4150|4151|6126|6127|28...|42501",
                r'pg_hba\.conf|not permitted to log in|role ".*" does not exist|permission denied for database|no such user')
     FULL = "1040|1203|1226|53300", "too many clients|too many connections|connection slots are reserved"
 
 
 REFUSALS = (Failure.WRONG_PASSWORD, Failure.REFUSED)
+# The errors of an outage name the host or the database, which may have the same name as the user.
+_ADDRESS = re.compile(r"\b(server (at|on socket|on)|host name|host|socket|database):? \S+")
 
 
 def _code(error: BaseException) -> str:
@@ -46,7 +48,7 @@ def classify(error: BaseException) -> Failure | None:
 
 def may_hide_refusal(error: BaseException, user: str) -> bool:
     """A translated refusal still names the user. MySQL and MariaDB may ask an unknown user for a plugin that the driver lacks."""
-    return user in str(error) or bool(re.search("auth method|[Pp]lugin", str(error)))
+    return bool(re.search(rf"(?<!\w){re.escape(user)}(?!\w)|auth method|[Pp]lugin", _ADDRESS.sub("", str(error)), re.ASCII))
 
 
 def fails_only_statements(refusal: BaseException) -> bool:

@@ -14,7 +14,7 @@ from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed
 
 from ._client import Client
 from ._protocol import Error
-from ._rotation import Credentials, Rotation, Session, awaitable, call_on_loop, run_blocking, try_statement
+from ._rotation import Credentials, Rotation, Session, awaitable, call_in_thread, call_on_loop, run_blocking, try_statement
 
 __all__ = ["manage"]
 
@@ -133,7 +133,7 @@ class PoolRotation(Rotation):
             if loop:
                 call_on_loop(loop, pool.drain)
             else:
-                pool.drain()
+                call_in_thread(pool.drain)
 
 
 def _reporting_cursor(rotation: Rotation, base: Any) -> Any:

@@ -18,7 +18,7 @@ from sqlalchemy.engine import Engine
 
 from ._client import Client
 from ._protocol import Error
-from ._rotation import Credentials, Rotation, Session, awaitable, call_on_loop, rotations, run_blocking, try_statement
+from ._rotation import Credentials, Rotation, Session, awaitable, call_in_thread, call_on_loop, rotations, run_blocking, try_statement
 from ._sql_errors import fails_only_statements
 
 if TYPE_CHECKING:
@@ -66,6 +66,12 @@ def _check_private_members(engine: Engine) -> None:
                         "upgrade leasekeeper or use an older SQLAlchemy") from None
 
 
+async def _close_with_timeout(records: list[Any]) -> None:
+    """asyncpg's close() waits for the server, which never responds if a firewall has dropped the connection. Cancelling aborts it."""
+    closes = [asyncio.wait_for(util.greenlet_spawn(record.close), _CLOSE_TIMEOUT) for record in records]
+    await asyncio.gather(*closes, return_exceptions=True)
+
+
 class _Session(Session):
     """The pool's record owns the session, until the connection is detached."""
 
@@ -86,7 +92,7 @@ class _EngineRotation(Rotation):
     def reset(self) -> None:
         super().reset()
         self.pools: weakref.WeakSet[pool.Pool] = weakref.WeakSet()  # After dispose(), connections return to the previous pool.
-        self.closing: dict[asyncio.AbstractEventLoop, Any] = {}  # The future of close_idle() on each loop.
+        self.closing: dict[asyncio.AbstractEventLoop | None, Any] = {}  # The future of close_idle() on each loop, or in a thread.
 
     def after_fork(self) -> None:
         if engine := self.owner():
@@ -176,14 +182,17 @@ class _EngineRotation(Rotation):
                 session.invalidated = True
             if session.idle and session.loop and session.loop.is_closed():
                 session.is_open = False  # It cannot be closed without its event loop, and the pool will not use it again.
-            loops.add(session.loop)
+            if session.loop or not record.in_use:  # A long transaction must not start a thread at each poll.
+                loops.add(session.loop)
         with self.lock:
             pools = [each for each in self.pools if isinstance(each, pool.QueuePool)]
         self.closing = {loop: future for loop, future in self.closing.items() if future and loop in loops and not future.done()}
         for loop in loops if pools else ():
+            if loop in self.closing:
+                continue
             if not loop:
-                self.close_idle(pools, None)
-            elif loop not in self.closing:
+                self.closing[loop] = call_in_thread(functools.partial(self.close_idle, pools, None))
+            else:
                 self.closing[loop] = call_on_loop(loop, functools.partial(util.greenlet_spawn, self.close_idle, pools, loop))
 
     def close_idle(self, pools: list[Any], loop: asyncio.AbstractEventLoop | None) -> None:
@@ -200,13 +209,13 @@ class _EngineRotation(Rotation):
                     idle.append(queue_pool._pool.get(False))
             idle.sort(key=is_retired, reverse=True)
             try:
+                while idle and not is_retired(idle[-1]):
+                    queue_pool._return_conn(idle.pop())
+                if self.dialect.driver == "asyncpg":
+                    getattr(util, _AWAIT)(_close_with_timeout(idle))
                 while idle:
-                    if is_retired(idle[-1]):
-                        if self.dialect.driver == "asyncpg":  # Its close() waits for the server, unless an earlier one was cancelled.
-                            with contextlib.suppress(asyncio.TimeoutError):
-                                getattr(util, _AWAIT)(asyncio.wait_for(util.greenlet_spawn(idle[-1].close), _CLOSE_TIMEOUT))
-                        idle[-1].close()
-                        idle[-1].info.pop(self, None)  # There is no close event for a connection whose setup failed.
+                    idle[-1].close()
+                    idle[-1].info.pop(self, None)  # There is no close event for a connection whose setup failed.
                     queue_pool._return_conn(idle.pop())
             finally:
                 for record in idle:

@@ -5,6 +5,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
+	"strings"
 
 	_ "github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
@@ -23,8 +25,8 @@ func dsn(settings map[string]string) (driverName, dsn string) {
 	if settings["server"] == "mysql" {
 		return "mysql", fmt.Sprintf("%sunix(%s)/%s", credentials, settings["db_socket"], settings["database"])
 	}
-	return "pgx", fmt.Sprintf("postgres://%s%s:%s/%s?sslmode=disable",
-		credentials, settings["host"], settings["port"], settings["database"])
+	hosts := slices.Repeat([]string{settings["host"] + ":" + settings["port"]}, number(cmp.Or(settings["hosts"], "1")))
+	return "pgx", fmt.Sprintf("postgres://%s%s/%s?sslmode=disable", credentials, strings.Join(hosts, ","), settings["database"])
 }
 
 type rows interface {

@@ -41,7 +41,7 @@ public final class Faults {
             this.fault = fault;
         }
 
-        // A hanging login continues when this file exists.
+        // A hanging call continues when this file exists.
         public void setGate(String gate) {
             this.gate = gate;
         }
@@ -62,17 +62,25 @@ public final class Faults {
                     || fault.equals("tests-hang") && isTest && hasPoolLoggedIn;
             if (hangs) {
                 System.err.println("a login hangs");
-                while (gate == null || !Files.exists(Path.of(gate))) {
-                    LockSupport.parkNanos(50_000_000);
-                }
+                awaitGate();
             }
             Connection connection = super.getConnection(user, password);
             return proxy(Connection.class, (self, method, args) -> {
                 if (hangs && method.getName().equals("close")) {
                     System.err.println("the late connection is closed");
                 }
+                boolean isCommand = Thread.currentThread().getName().equals("main");
+                if (fault.equals("close-hangs") && !isTest && !isCommand && method.getName().equals("close")) {
+                    awaitGate();
+                }
                 return call(connection, method, args);
             });
+        }
+
+        private void awaitGate() {
+            while (gate == null || !Files.exists(Path.of(gate))) {
+                LockSupport.parkNanos(50_000_000);
+            }
         }
 
         private Object call(Connection connection, Method method, Object[] args) throws Throwable {

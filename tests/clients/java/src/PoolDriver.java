@@ -12,6 +12,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -67,7 +68,9 @@ public final class PoolDriver {
     }
 
     private static String url(String scheme, Map<String, String> keys) {
-        String address = keys.get("host") + ":" + keys.get("port") + "/" + keys.get("database") + switch (scheme) {
+        int count = Integer.parseInt(keys.getOrDefault("hosts", "1"));
+        String hosts = String.join(",", Collections.nCopies(count, keys.get("host") + ":" + keys.get("port")));
+        String address = hosts + "/" + keys.get("database") + switch (scheme) {
             case "postgresql" -> "?sslmode=disable";
             case "mysql" -> "?sslMode=DISABLED&allowPublicKeyRetrieval=true";
             default -> "?allowPublicKeyRetrieval=true";

@@ -1,8 +1,13 @@
 package leasekeeper;
 
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.sql.SQLException;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.function.Predicate;
 import leasekeeper.SqlErrors.Failure;
 import leasekeeper.Versions.Version;
@@ -27,7 +32,7 @@ public final class RuleChecks {
         versions = new Versions("db", lockoutLimit);
     }
 
-    public static void main(String[] args) {
+    public static void main(String[] args) throws IOException {
         new RuleChecks().leasedVersionIsRetriedOnTheSchedule();
         new RuleChecks().wrongPasswordIsRetriedSlowlyUntilMysqlHeals();
         new RuleChecks().previousPasswordIsRetriedWhileTheCurrentOneIsWrong();
@@ -37,6 +42,7 @@ public final class RuleChecks {
         new RuleChecks().wrongPasswordCausesNoPauseOnPostgresql();
         new RuleChecks().earlyPasswordIsRetriedWithoutLockingTheAccount();
         new RuleChecks().workingVersionIsRetriedWhileItsSuccessorIsRefused();
+        errorsMatchTheSharedTable(Path.of(args[0]));
         errorsAreClassified();
         credentialsAreFoundInUrls();
         System.out.println("all checks passed");
@@ -125,16 +131,40 @@ public final class RuleChecks {
         expect(first, versions.choose(true));
     }
 
-    private static void errorsAreClassified() {
-        for (int code : new int[] {1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151}) {
-            expect(Failure.REFUSED, classify(new SQLException("", "HY000", code)));
+    private static void errorsMatchTheSharedTable(Path table) throws IOException {
+        Map<String, List<String>> rows = new HashMap<>();
+        for (int number = 1000; number < 10_000; number++) {
+            rows.put(String.valueOf(number), List.of("other", "no"));
         }
+        for (String line : Files.readAllLines(table)) {
+            if (!line.isEmpty() && !line.startsWith("#")) {
+                String[] fields = line.split(" +");
+                rows.put(fields[0], List.of(fields[1], fields[2]));
+            }
+        }
+        rows.forEach((code, row) -> {
+            boolean isMysql = code.length() == 4;
+            SQLException error = isMysql ? new SQLException("", "HY000", Integer.parseInt(code)) : new SQLException("", code);
+            Map<String, Failure> failures = Map.of("password", isMysql ? Failure.WRONG_PASSWORD_MAY_LOCK : Failure.WRONG_PASSWORD,
+                    "refused", Failure.REFUSED, "full", Failure.SERVER_FULL, "other", Failure.OTHER);
+            expect(code + " " + failures.get(row.get(0)), code + " " + classify(error));
+            if (!row.get(1).equals("-")) {
+                expect(code + " " + row.get(1).startsWith("yes"), code + " " + SqlErrors.mayMeanRevoked(error));
+            }
+        });
+    }
+
+    private static void errorsAreClassified() {
         expect(Failure.REFUSED, classify(new SQLException("Initialization failed", "08000", new SQLException("", "HY000", 1820))));
         expect(Failure.WRONG_PASSWORD, classify(new SQLException("FATAL: SASL authentication failed", "08P01")));
         expect(Failure.REFUSED, classify(new SQLException("FATAL: no such user", "08P01")));
         expect(Failure.SERVER_FULL, classify(new SQLException("User 'alice' has exceeded a resource", "42000", 1226)));
         expect(Failure.SUSPECT, classify(new SQLException("Rolle alice existiert nicht")));
-        expect(Failure.SUSPECT, classify(new SQLException("Giving up", "08001", new Exception("Access denied for user 'alice'"))));
+        expect(Failure.SUSPECT, classify(new SQLException("Giving up", "08001", new Exception("Access denied for user 'alice'@'h'"))));
+        expect(Failure.SUSPECT, classify(new SQLException("Unable to load authentication plugin 'client_ed25519'.", "S1000")));
+        expect(Failure.SUSPECT, classify(new SQLException("'alice'@'h' has a password in the old format", "HY000", 1275)));
+        expect(Failure.OTHER, classify(new SQLException("Connection to alice:5432 refused.", "08001")));
+        expect(Failure.OTHER, classify(new SQLException("database \"alice\" is not currently accepting connections", "55000")));
         expect(Failure.OTHER, classify(new SQLException("Giving up", "08001", new Exception("unknown host alice-db"))));
         expect(Failure.OTHER, classify(new SQLException("Connection refused", "08001")));
     }

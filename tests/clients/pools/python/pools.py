@@ -33,6 +33,10 @@ def url_credentials(settings):
     return f"{settings['url_user']}:{settings['url_password']}@" if "url_user" in settings else ""
 
 
+def hosts(settings, form="{host}:{port}", separator=","):
+    return separator.join([form.format(**settings)] * int(settings.get("hosts", 1)))
+
+
 class Pool:
     """transaction() is a context manager that yields a function, which runs a statement and returns its first value."""
 
@@ -66,6 +70,8 @@ class SqlAlchemy(Pool):
         if settings["server"] == "mysql":
             address = f"localhost/{settings['database']}?unix_socket={settings['db_socket']}"
             address += "&ssl_disabled=true" if dialect.endswith("+pymysql") else ""
+        elif "hosts" in settings:
+            address = f"/{settings['database']}?" + hosts(settings, "host={host}:{port}", "&")
         url = sqlalchemy.engine.make_url(f"{dialect}://{url_credentials(settings)}{address}")
         self.is_async, self.own_loops = url.get_dialect().is_async, mode == "loops"
         # SQLAlchemy guards an engine's first connection with an asyncio lock, which never wakes a waiter on another loop.
@@ -103,7 +109,7 @@ class Psycopg(Pool):
         self.is_async = mode == "async"
         self.wait = on_shared_loop if self.is_async else lambda result: result
         kind = psycopg_pool.AsyncConnectionPool if self.is_async else psycopg_pool.ConnectionPool
-        self.pool = kind(f"postgresql://{url_credentials(settings)}{settings['host']}:{settings['port']}/{settings['database']}",
+        self.pool = kind(f"postgresql://{url_credentials(settings)}{hosts(settings)}/{settings['database']}",
                          min_size=self.size, timeout=TIMEOUT, open=False)
         leasekeeper.psycopg.manage(self.pool, self.secret, client=self.client)
         self.wait(self.pool.open())
@@ -137,7 +143,7 @@ class Django(Pool):
         self.alias, self.connections, self.has_pool = settings["name"], django.db.connections, mode == "pool"
         database = {
             "ENGINE": f"leasekeeper.django.{settings['server']}", "NAME": settings["database"],
-            "HOST": settings.get("db_socket", settings["host"]), "PORT": settings["port"],
+            "HOST": settings.get("db_socket", hosts(settings, "{host}")), "PORT": settings["port"],
             "USER": settings.get("url_user", ""), "PASSWORD": settings.get("url_password", ""),
             "LEASEKEEPER": {"secret": self.secret, **self.options},
             **({"OPTIONS": {"pool": {"min_size": self.size, "timeout": TIMEOUT}}} if self.has_pool

@@ -3,6 +3,9 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -16,13 +19,49 @@ static void assert_all(const unsigned *codes, size_t len, bool dialling, enum db
                         fail_msg("%u is %s", codes[i], db_fault_text(db_fault_of(codes[i], dialling)));
 }
 
-static void refused_logins_are_denied(void **state)
+static const char *login_class(unsigned code)
 {
-        static const unsigned codes[] = {1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151};
+        enum db_fault fault = db_fault_of(code, true);
+
+        if (fault == DB_WRONG_PASSWORD)
+                return "password";
+        if (fault == DB_FULL)
+                return "full";
+        return db_fault_is_denial(fault) ? "refused" : "other";
+}
+
+static void assert_row(unsigned code, const char *login, const char *statement)
+{
+        bool checks_user = db_fault_is_grants(code) || db_fault_is_denial(db_fault_of(code, false));
+        const char *difference = strchr(statement, '/');
+        const char *expected = difference ? difference + 1 : statement;
+
+        if (strcmp(login_class(code), login) != 0)
+                fail_msg("%u at a login is %s, not %s", code, login_class(code), login);
+        if (strcmp(expected, "-") != 0 && strcmp(expected, checks_user ? "yes" : "no") != 0)
+                fail_msg("%u in a statement is not %s", code, expected);
+}
+
+static void errors_match_the_shared_table(void **state)
+{
+        FILE *table = fopen("tests/data/sql-errors.txt", "re");
+        char line[256], code[16], login[16], statement[16];
+        bool listed[10000] = {false};
 
         (void)state;
-        assert_all(codes, array_len(codes), true, DB_DENIED);
-        assert_all((const unsigned[]){1045, 1698}, 2, true, DB_WRONG_PASSWORD);
+        assert_non_null(table);
+        while (fgets(line, sizeof(line), table)) {
+                if (sscanf(line, "%15s %15s %15s", code, login, statement) == 3 && strlen(code) == 4) {
+                        unsigned number = (unsigned)strtoul(code, NULL, 10);
+
+                        assert_row(number, login, statement);
+                        listed[number] = true;
+                }
+        }
+        fclose(table);
+        for (unsigned number = 1000; number < array_len(listed); number++)
+                if (!listed[number])
+                        assert_row(number, "other", "no");
         assert_int_equal(db_fault_of(1044, true), DB_NO_ACCESS);
 }
 
@@ -108,7 +147,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(some_errors_are_the_hosts),
-                cmocka_unit_test(refused_logins_are_denied),
+                cmocka_unit_test(errors_match_the_shared_table),
                 cmocka_unit_test(a_full_server_is_busy_and_no_denial),
                 cmocka_unit_test(a_demoted_primary_is_read_only),
                 cmocka_unit_test(missing_grants_are_no_denial),

@@ -47,7 +47,7 @@ type Session struct {
 	retired      context.Context
 	retire       context.CancelFunc
 	isTest       bool
-	isSuspicious bool // The test was caused by a failed statement.
+	isSuspicious bool // The test was caused by an error that suggests a revocation.
 }
 
 // LockoutLimitKey is the context key of a pool's lockout limit. A new field in Client would break unkeyed literals.

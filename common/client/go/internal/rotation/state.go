@@ -38,7 +38,7 @@ type version struct {
 	refusal  error // Set from a refused login until a successful one.
 	full     bool  // The last login found the server full.
 	failures int   // The position in retryDelays.
-	suspect  bool  // A statement has lacked a privilege since the last test began.
+	suspect  bool  // An error has suggested a revocation since the last test began.
 	testAt   time.Time
 	testedAt time.Time
 
@@ -229,7 +229,10 @@ func (s *state) finish(now time.Time, session *Session, err error) {
 	if err != nil && isNewStep {
 		v.scheduleRetry(now)
 	}
-	if session.isSuspicious && v.refusal == nil {
+	mayBeRevoked := err != nil && class == unrelated && v == s.current && mayHideRefusal(err, v.user)
+	if mayBeRevoked && !session.isTest {
+		s.suspectRevocation(now)
+	} else if (mayBeRevoked || session.isSuspicious) && v.refusal == nil {
 		v.rejectReason = "suspect"
 	}
 }

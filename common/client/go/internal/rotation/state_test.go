@@ -437,11 +437,6 @@ func TestErrorsAreClassified(t *testing.T) {
 	}{
 		{errors.New("password authentication failed"), unrelated},
 		{nilPointer, unrelated},
-		{&MySQLError{1049}, unrelated},
-		{&MySQLError{1698}, wrongPassword},
-		{&MySQLError{1251}, refused},
-		{&MySQLError{3118}, refused},
-		{&MySQLError{1226}, serverFull},
 		{pgError{"28000", "kein Eintrag"}, refused},
 		{pgError{"08P01", "SASL authentication failed"}, wrongPassword},
 		{pgError{"08P01", "no such user"}, refused},

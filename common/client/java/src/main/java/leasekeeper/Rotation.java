@@ -27,8 +27,8 @@ import org.slf4j.LoggerFactory;
  * Moves a pool from one version of a secret to the next: test the version with a login, use it for new connections, evict the
  * old connections, keep their version alive, and acknowledge when the last one has closed. Queries do not pass through this class.
  *
- * <p>One thread follows the agent's stream, one tests versions, one finds closed connections, and one evicts connections and reports
- * to the agent, so that a driver that blocks delays no report.
+ * <p>One thread follows the agent's stream, one tests versions, one finds closed connections, and one reports to the agent. The
+ * reporting thread keeps the leases, so it never calls the driver, which may block.
  * All mutable state is guarded by this object's lock, which is never held during I/O.
  */
 final class Rotation {
@@ -39,6 +39,7 @@ final class Rotation {
     private static final long TURN_MS = 1000;
     private static final long KEEP_MS = 15_000;
     private static final long TEST_TIMEOUT_MS = 30_000;
+    private static final long MAX_UNCHECKED_POOLS = 10; // Each repeated eviction can close a whole pool of new connections.
 
     /** A physical connection. It counts as open from the moment its version is chosen, while {@code connection} is still null. */
     private static final class Session {
@@ -355,7 +356,8 @@ final class Rotation {
             changed = false;
         }
         if (control != null && takeEviction()) {
-            control.softEvictConnections(); // Closes idle connections now, and the others when they return.
+            // This closes idle connections now, and the others when they return. If HikariCP's queue is full, the caller closes them.
+            startDaemon("evict", control::softEvictConnections);
         }
         try {
             keep();
@@ -378,7 +380,10 @@ final class Rotation {
         List<Session> closed;
         synchronized (this) {
             wait(oldSessions().isEmpty() ? RETRY_MS : POLL_MS);
-            closed = new ArrayList<>(sessions);
+            // A statement on a new connection should not delay the acknowledgement, so those are checked only if they pile up.
+            List<Session> old = oldSessions();
+            boolean checksAll = old.isEmpty() || sessions.size() - old.size() > MAX_UNCHECKED_POOLS * pool.getMaximumPoolSize();
+            closed = new ArrayList<>(checksAll ? sessions : old);
         }
         closed.removeIf(session -> !session.isClosed());
         synchronized (this) {

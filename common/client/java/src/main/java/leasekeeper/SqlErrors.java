@@ -12,11 +12,12 @@ final class SqlErrors {
      * No access to the database or from the host, an expired password, a locked account, or an unknown user. MySQL 8 pretends that
      * an unknown user has a random authentication plugin, which the server (1524) or the driver (1251) may lack.
      */
-    private static final Set<Integer> MYSQL_REFUSED = Set.of(1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151);
+    private static final Set<Integer> MYSQL_REFUSED = Set.of(1044, 1130, 1251, 1524, 1820, 1862, 3118, 3955, 4150, 4151, 6126, 6127);
     private static final Set<Integer> MYSQL_FULL = Set.of(1040, 1203, 1226);
     private static final Set<Integer> MYSQL_PRIVILEGE = Set.of(1044, 1045, 1142, 1143, 1370, 1820);
     /** PostgreSQL reports a table, type or function as undefined if the user may no longer use its schema. */
     private static final Pattern PRIVILEGE_STATE = Pattern.compile("28...|3F000|42501|42704|42883|42P01");
+    private static final Pattern NETWORK_STATE = Pattern.compile("08000|08001|08003|08006|08S01");
     /** PgBouncer reports every error as 08P01, so only the text tells them apart. */
     private static final Pattern REFUSED_TEXT = Pattern.compile(
             "pg_hba\\.conf|not permitted to log in|role \".*\" does not exist|permission denied for database|no such user");
@@ -30,7 +31,7 @@ final class SqlErrors {
         /** Any other refusal of the credentials. */
         REFUSED,
         SERVER_FULL,
-        /** An unknown error that mentions the user. */
+        /** An unknown error that mentions the user or an authentication plugin. */
         SUSPECT,
         OTHER;
 
@@ -44,16 +45,28 @@ final class SqlErrors {
 
     /** Classifies a failed login. Drivers wrap the server's error if it occurs in their own first statements. */
     static Failure classify(SQLException e, Credentials credentials) {
-        boolean namesUser = String.valueOf(e.getMessage()).contains(credentials.username());
+        boolean isSuspect = false;
         for (Throwable cause = e; cause != null; cause = cause.getCause()) {
             Failure failure = cause instanceof SQLException error ? classify(error) : Failure.OTHER;
             if (failure != Failure.OTHER) {
                 return failure;
             }
-            // With autoReconnect, Connector/J has the server's message only in a cause that is no SQLException.
-            namesUser |= String.valueOf(cause.getMessage()).contains("'" + credentials.username() + "'");
+            isSuspect |= mayHideRefusal(cause, credentials.username());
         }
-        return namesUser ? Failure.SUSPECT : Failure.OTHER;
+        return isSuspect ? Failure.SUSPECT : Failure.OTHER;
+    }
+
+    /** The errors of an outage name the host or the database, which may have the same name as the user. They must not count. */
+    private static boolean mayHideRefusal(Throwable e, String user) {
+        String text = String.valueOf(e.getMessage()).replaceAll("database \\S+", "");
+        if (text.contains("authentication plugin")) {
+            return true; // The server may ask an unknown user for a plugin that the driver lacks.
+        }
+        if (e instanceof SQLException error && !NETWORK_STATE.matcher(state(error)).matches()) {
+            return Pattern.compile("(?<!\\w)" + Pattern.quote(user) + "(?!\\w)").matcher(text).find();
+        }
+        // With autoReconnect, Connector/J has the server's message only in a cause that is not an SQLException.
+        return text.contains("'" + user + "'@");
     }
 
     private static Failure classify(SQLException e) {
