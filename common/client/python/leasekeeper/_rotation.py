@@ -327,7 +327,7 @@ class Rotation:
         if version.secret.grace_ms is not None or (is_proven and self.is_postgresql):
             return 0
         self.queue[session] = now + TURN_DURATION  # A waiting login renews its place each time it polls.
-        while now >= self.queue[first := next(iter(self.queue))]:
+        while now >= self.queue[(first := next(iter(self.queue)))]:
             del self.queue[first]
         turns = OVERLOAD_TURNS if is_proven and now >= waiting_since + OVERLOAD_WAIT else 1
         return max(0, list(self.queue).index(session) + 1 - turns)

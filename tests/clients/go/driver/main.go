@@ -136,7 +136,9 @@ func (p *namedPool) startLoad(workers int, pause time.Duration, statement string
 	l := &load{stopped: make(chan struct{})}
 	p.load = l
 	for range workers {
-		l.workers.Go(func() {
+		l.workers.Add(1)
+		go func() {
+			defer l.workers.Done()
 			for {
 				l.count(p.runTransaction(statement))
 				time.Sleep(pause)
@@ -146,7 +148,7 @@ func (p *namedPool) startLoad(workers int, pause time.Duration, statement string
 				default:
 				}
 			}
-		})
+		}()
 	}
 }
 
