@@ -16,7 +16,8 @@ def test_the_interval_has_the_ranks_of_the_sign_test(count, ranks):
 
 
 @pytest.mark.parametrize(("values", "verdict"), [
-    ([1.1] * 11 + [0.97], "higher"), ([0.89] * 11 + [1.03], "lower"), ([1.2] * 7 + [0.95], "about equal"), ([0.9, 1.1], "too few rounds")])
+    ([1.1] * 11 + [0.97], "higher"), ([0.89] * 11 + [1.03], "lower"),
+    ([1.2] * 7 + [0.95], "about equal"), ([0.9, 1.1], "too few rounds")])
 def test_only_an_interval_that_includes_one_is_about_equal(values, verdict):
     assert Ratios("", values).verdict() == verdict
 

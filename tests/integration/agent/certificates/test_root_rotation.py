@@ -95,7 +95,8 @@ class Site:
     """One agent for notesd and nginx, another for their client, and a root that no other test uses."""
 
     def __init__(self, stand, directory, cleanup):
-        self.stand, self.directory, self.cleanup = stand.provision(certificate_key_type="any", certificate_key_bits=0), directory, cleanup
+        self.stand = stand.provision(certificate_key_type="any", certificate_key_bits=0)
+        self.directory, self.cleanup = directory, cleanup
         self.root, self.intermediate = f"{stand.tag}-root", stand.names.pki_mount
         self.server, self.nginx_port = stand.make_agent(), free_port()
         self.peer = Agent(stand.scratch, stand.bao.address, stand.bao.ca_file, login=token_file(""))
