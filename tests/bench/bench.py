@@ -11,8 +11,8 @@ DB=mysql|PATH              runs MySQL; without the app part, whose peers use Mar
 
 Each part appends its measurements to build/bench/PART.jsonl as it takes them. When it ends, it prints its tables and writes
 PART.md and PART.json. A part that fails does not stop the others. goals.md has the goals of all parts of the run.
-The parts `previous` and `instructions` run the previous release beside this checkout. Figures of different runs are never
-compared, because a machine's speed changes too much between them. A missed goal does not fail the run.
+The parts `previous`, `instructions` and `certificates` run the previous release beside this checkout. Figures of different runs
+are never compared, because a machine's speed changes too much between them. A missed goal does not fail the run.
 """
 
 import dataclasses

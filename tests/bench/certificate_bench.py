@@ -1,22 +1,28 @@
 """The start of 130 templates that each get a certificate from the same PKI role, beside `bao agent` or `vault agent`.
 
-It also measures what a change of a trust bundle costs an agent with 3,000 certificates.
+It also measures what a change of a trust bundle costs an agent with 3,000 certificates, and compares that agent's restart
+with the previous release's.
 """
 
 import os
+import time
 from pathlib import Path
 from typing import Any
 
 import agent_bench
 import measure
+import previous
 import report
 import template_bench
 from agent_bench import OURS, THEIRS, Job, say
+from daemons import bin_dir
 from servers import Failed, wait_until
 
 JOB = Job("130 templates that share one PKI role", 130, 0)
 ISSUE_PATH = "pki/issue/web"
 INTERMEDIATES = ("east", "west")
+QUIET_SECONDS = 3
+PREVIOUS = f"{OURS} {previous.VERSION}"
 
 
 class Certificates(template_bench.Candidate):
@@ -77,8 +83,25 @@ class BundleChange(agent_bench.OursOnSocket):
         vault.write("sys/policies/acl/bench", {"policy": policy})
         if not self.start()["start_s"]:
             raise Failed(f"the agent did not get {self.job.count} certificates")
-        wait_until("the checks of the issuers", lambda: all(s["next_action"] != "look-up" for s in self.agent.status()["secrets"]),
-                   agent_bench.PATIENCE_SECONDS)
+        wait_until("the checks of the issuers", self.has_checked_issuers, agent_bench.PATIENCE_SECONDS)
+
+    def restart(self, program: str) -> dict[str, float]:
+        """Return the CPU time of a start from the saved state: until it is ready, and until it has checked the certificates."""
+        versions = self.agent.versions()
+        self.stop()
+        self.agent.program = self.ground.scratch.program(program, self.agent.uid)
+        ready_seconds = self.start()["start_cpu_s"]
+        # Polling the status would cost the agent more than the restart does.
+        seconds = -1.0
+        while measure.cpu_seconds([self.process.pid]) - seconds > 0.001:
+            seconds = measure.cpu_seconds([self.process.pid])
+            time.sleep(QUIET_SECONDS)
+        if self.agent.versions() != versions or not self.has_checked_issuers():
+            raise Failed(f"{program} became idle without having restored and checked every certificate")
+        return {"ready_cpu_s": ready_seconds, "cpu_s": seconds}
+
+    def has_checked_issuers(self) -> bool:
+        return all(secret["next_action"] != "look-up" for secret in self.agent.status()["secrets"])
 
     def change(self, number: int) -> float:
         """Return the CPU time from the request until the agent is idle again."""
@@ -96,6 +119,10 @@ class BundleChange(agent_bench.OursOnSocket):
 
 class Bench(agent_bench.Bench):
     kinds = ((OURS, Ours), (THEIRS, Theirs))
+
+    def __init__(self, plan: Any, folder: str):
+        super().__init__(plan, folder)
+        self.folder = folder
 
     def run(self) -> None:
         self.jobs = [JOB]
@@ -122,12 +149,26 @@ class Bench(agent_bench.Bench):
             candidate.prepare()
             for number in range(self.plan.rounds):
                 self.results.add(job.label, OURS, cpu_s=candidate.change(number))
+            self.compare_restarts(candidate)
         finally:
             candidate.stop()
 
+    def compare_restarts(self, candidate: BundleChange) -> None:
+        self.restart_label = f"a restart with {candidate.job.count:,} certificates"
+        config = candidate.agent.dir / "agent.hcl"  # At the default rate, each restart's checks would take minutes.
+        config.write_text(config.read_text().replace("vault {", "vault {\n  rate_limit = 0"))
+        programs = [(OURS, os.path.join(bin_dir(), OURS)), (PREVIOUS, previous.program(OURS, self.folder))]
+        for number in range(self.plan.rounds):
+            for who, program in programs[::-1] if number % 2 else programs:
+                say(f"{who}: {self.restart_label} ...")
+                self.results.add(self.restart_label, who, **candidate.restart(program))
+
     def targets(self) -> list[report.Goal]:
         return [report.Goal(f"{JOB.label}: start, of {THEIRS}'s", "<= 0.5", self.results.ratio(JOB.label, OURS, THEIRS, "start_s")),
-                report.Goal(f"{self.bundle_job.label}: CPU s", "<= 0.5", self.results.value(self.bundle_job.label, OURS, "cpu_s"))]
+                report.Goal(f"{self.bundle_job.label}: CPU s", "<= 0.5", self.results.value(self.bundle_job.label, OURS, "cpu_s")),
+                *(report.Goal(f"{self.restart_label}: {title}, of {previous.VERSION}'s", previous.NO_WORSE,
+                              self.results.ratio(self.restart_label, OURS, PREVIOUS, what))
+                  for title, what in (("CPU until ready", "ready_cpu_s"), ("CPU with the checks", "cpu_s")))]
 
     def text(self) -> str:
         columns = (("start, s", "start_s", 2), ("its CPU, s", "start_cpu_s", 2))
