@@ -21,6 +21,8 @@ def wait_until(what, condition, seconds=60, step=0.05):
 def url(pool, driver):
     if pool.is_postgresql:
         return f"postgresql+{driver}://{pool.host}:{pool.port}/{pool.database}"
+    if driver == "mariadbconnector":  # SQLAlchemy 1.4 ignores unix_socket for this driver.
+        return f"mysql+{driver}://{pool.host}:{pool.port}/{pool.database}"
     # Over TCP, MySQL's login needs TLS or a cryptography package. PyMySQL would load the system's CAs for every connection.
     query = "&ssl_disabled=true" if driver == "pymysql" else ""
     return f"mysql+{driver}://localhost/{pool.database}?unix_socket={pool.server.socket}{query}"
