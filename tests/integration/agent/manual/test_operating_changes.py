@@ -231,7 +231,8 @@ def test_scheduled_rotations_work_after_the_changes(site):
 def test_only_leftover_users_are_dropped(site):
     prefix = f"v-approle-{site.names.database_role}"
     for suffix, hours in (("23", 23), ("25", 25), ("ro-25", 25)):  # The last user belongs to another role.
-        site.sh(f"""mysql -e "SET timestamp = {int(time.time()) - hours * HOUR}; CREATE USER '{prefix}-{suffix}' IDENTIFIED BY 'x'" """)
+        created = int(time.time()) - hours * HOUR
+        site.sh(f"""mysql -e "SET timestamp = {created}; CREATE USER '{prefix}-{suffix}' IDENTIFIED BY 'x'" """)
     script = code("leftover", "mysql -N")
     if site.database.kind == "mysql":
         script = re.sub("JSON_VALUE[^;]*", code("leftover", "password_last"), script)

@@ -103,7 +103,7 @@ def host(scratch, pair, prefix):
 
 
 def add_static_role(host, setup):
-    blocks = replace_all(code("migrations their own", "secret"), {'= "migrate"': '= "myapp"'})
+    blocks = replace_all(code("migrations their own", "secret"), {'= "migrate"': '= "myapp"', "allow {": 'grace = "1s"  allow {'})
     host.config.write_text(re.sub(r'secret "migrate".*\n', "", host.config.read_text()) + host.reader.localize(blocks))
     host.sh(setup)
 
@@ -147,20 +147,24 @@ def test_objects_of_a_dynamic_user_are_repaired(host, creator):
     assert done.returncode == 0, done.stderr
     (dynamic,), before = database.users("migrate"), definitions()
     if creator == "dropped":
-        database.sql(f"DROP USER '{dynamic}'")  # MySQL 8.4 lets only an administrator drop a definer.
-        host.sh("leasekeeper rotate migrate")
+        if database.kind == "mysql":
+            database.sql("GRANT ALLOW_NONEXISTENT_DEFINER ON *.* TO vault")  # Otherwise MySQL 8.4 refuses to drop a definer.
+        host.sh("vault lease revoke -sync -prefix database/creds/migrate; leasekeeper rotate migrate")
         assert "definer" in host.query("INSERT INTO notes (text) VALUES ('lost')").stderr
 
     setup = code("migrations their own", "useradd")
-    create_user = re.search(rf".*{code(task, 'CREATE USER')}.*\n", setup)[0]
+    create_user = re.search(code(task, "echo") + r".*\n", setup)[0]
     dump = os.path.join(os.path.dirname(shutil.which(database.client_program)), "mysqldump")
     if database.kind == "mysql":
         dump += " " + code(task, "--set-gtid")
-    host.sh(create_user + code(task, "{").replace("mysqldump", dump))
-    apply = code(task, "mysql notes")
+    repair = code(task, "{").replace("mysqldump", dump) + code(task, "mysql notes")
+    host.sh(create_user)
     if creator == "dropped":
-        host.reader.run(f"{apply} || {apply} {code(task, '--force')}")  # This repairs the inner view.
-    host.sh(apply)
+        assert re.search(f"1449.*{dynamic}", host.reader.run(repair).stderr)
+        database.sql(code(task, "CREATE USER").replace("NAME", dynamic))
+    host.sh(repair)
+    if creator == "dropped":
+        database.sql(f"DROP USER '{dynamic}'")
     host.sh("gpasswd() { :; }\n" + code(task, "vault delete"))
     add_static_role(host, setup.replace(create_user, ""))
     wait_until("the dynamic user to be dropped", lambda: not database.users("migrate"))
@@ -182,10 +186,11 @@ def test_no_query_fails_during_a_rename(host, renamed):
             "vault secrets enable database": code(task, "vault secrets enable"), " database/": " shop-db/",
             "USER vault": "USER vault2", "TO vault": "TO vault2", "username=vault": "username=vault2"}))
         path = "shop-db/creds/notes"
-    assert host.user() == old and host.sh(code(task, "vault list"))
+    list_leases = code(task, "vault list")
+    assert host.user() == old and host.sh(list_leases)
     host.edit("database/creds/notes", path)
     host.reload()
-    wait_until("the old lease to end", lambda: host.user() != old and "No value found" in host.reader.run(code(task, "vault list")).stderr)
+    wait_until("the old lease to end", lambda: host.user() != old and "No value found" in host.reader.run(list_leases).stderr)
     assert old not in host.users()
 
     host.sh(code(task, "vault delete"))
