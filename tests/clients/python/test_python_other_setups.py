@@ -48,15 +48,24 @@ def test_sqlalchemy_1_4_with_its_c_extensions_rotates(mysql_pool):
         assert app("user(engine)") != old
 
 
-@pytest.mark.parametrize(("fixture", "driver", "lock"), [("pg_pool", "pg8000", "NOLOGIN"),
-                                                         ("mysql_pool", "mariadbconnector", "ACCOUNT LOCK")])
-def test_refused_login_waits_for_the_replacement(request, fixture, driver, lock):
-    pool = request.getfixturevalue(fixture)
-    with application(pool, driver) as app:
+def test_pg8000_notices_a_revocation_in_a_session_that_stays_open(pg_pool):
+    pg_pool.vault.write(f"{pg_pool.mount}/roles/app", {
+        "db_name": "db", "default_ttl": "1h",
+        "creation_statements": ["""CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'""",
+                                'GRANT ALL ON ledger, ledger_id_seq TO "{{name}}"'],
+        "revocation_statements": ['REVOKE ALL ON ledger, ledger_id_seq FROM "{{name}}"', 'DROP ROLE "{{name}}"']})
+    with application(pg_pool, "pg8000") as app:
+        app("load = Load(managed(), workers=1)")
+        pg_pool.revoke_behind_agent()
+        app("load.stop()")
+
+
+def test_mariadb_connector_waits_for_the_replacement_of_a_refused_user(mysql_pool):
+    with application(mysql_pool, "mariadbconnector") as app:
         first = app("user(engine)")
-        pool.vault.write(f"sys/leases/revoke-prefix/{pool.path}", {"sync": True})
+        mysql_pool.vault.write(f"sys/leases/revoke-prefix/{mysql_pool.path}", {"sync": True})
         second = app("user(engine)")
-        pool.sql(f"ALTER USER {second} {lock}")
+        mysql_pool.sql(f"ALTER USER {second} ACCOUNT LOCK")
         assert len({first, second, app("user(engine)")}) == 3
 
 
