@@ -54,7 +54,7 @@ static int read_argument(const struct ctl_command *command, char *const **args, 
                         c->operands[c->len++] = *word++;
                 return CTL_DONE;
         }
-        if (c->options[option]) /* A wrapper or a sudo rule that names a socket cannot be overridden. */
+        if (c->options[option]) /* Operands cannot override the socket of a wrapper or a sudo rule. */
                 return ctl_misuse(command->name, "%.*s is given twice", (int)strcspn(*word, "="), *word);
         c->options[option] = value;
         return CTL_DONE;

@@ -52,7 +52,7 @@ def test_releases_switch_without_a_gap_and_the_journal_says_why(own_box, shell):
     for number, text in enumerate([RELEASE.format(1), RELEASE.format(2), "broken("], 1):
         box.put(f"/srv/myapp/releases/{number}/app.py", text)
     box.sh("ln -s releases/1 /srv/myapp/current")
-    unit = section("A unit for a server")[0].replace("sh -c '", f"sh -c '{code('rotation deploy', 'cd ')} ")
+    unit = section("A unit for a server")[0].replace("sh -c '", f"sh -c '{code('deploy a new release', 'cd ')} ")
     get = start_server(box, unit.replace("-env ", "-env TLS=tls.serial_number -env ", 1))
     assert get() == "1"
 

@@ -202,7 +202,7 @@ def test_good_release_survives_rotations_and_a_broken_one_ends_the_service(stand
     (home / "current").symlink_to("releases/1")
     install(home / "server", RELEASED_SERVER.format(**stand.dbinfo()))
     command = section("A unit for a server")[0].partition("ExecStart=")[2].partition(" -- ")[0].replace(":8000", f":{port}")
-    command += f" -- sh -c '{code('rotation deploy', 'cd ')} exec server'".replace("/srv/myapp", str(home))
+    command += f" -- sh -c '{code('deploy a new release', 'cd ')} exec server'".replace("/srv/myapp", str(home))
     deploy = code("rotation deploy", "ln ").replace("/srv/myapp", str(home))
 
     def release():

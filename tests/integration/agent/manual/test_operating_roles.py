@@ -134,7 +134,7 @@ def test_objects_of_a_migration_survive_rotations(host):
 @pytest.mark.slow
 @pytest.mark.mysql
 @pytest.mark.parametrize("creator", ["current", "dropped"])
-def test_objects_of_a_dynamic_user_are_repaired(host, creator):
+def test_objects_of_a_dynamic_user_are_repaired(host, creator, request):
     database, task = host.database, "repair views"
 
     def definitions():
@@ -159,10 +159,14 @@ def test_objects_of_a_dynamic_user_are_repaired(host, creator):
         dump += " " + code(task, "--set-gtid")
     repair = code(task, "{").replace("mysqldump", dump) + code(task, "mysql notes")
     host.sh(create_user)
+    database.sql("GRANT EXECUTE ON FUNCTION notes.tidy TO reader")
+    request.addfinalizer(lambda: database.sql("SET GLOBAL automatic_sp_privileges = DEFAULT"))
+    database.sql(code(task, "SET GLOBAL"))
     if creator == "dropped":
         assert re.search(f"1449.*{dynamic}", host.reader.run(repair).stderr)
-        database.sql(code(task, "CREATE USER").replace("NAME", dynamic))
+        database.sql(code("error 1449", "CREATE USER").replace("NAME", dynamic))
     host.sh(repair)
+    assert "GRANT EXECUTE ON FUNCTION" in host.sh("mysql -Ne 'SHOW GRANTS FOR reader'")
     if creator == "dropped":
         database.sql(f"DROP USER '{dynamic}'")
     host.sh("gpasswd() { :; }\n" + code(task, "vault delete"))

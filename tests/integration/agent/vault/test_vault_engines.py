@@ -2,7 +2,6 @@
 
 import base64
 import itertools
-import itertools
 import json
 
 import pytest
