@@ -29,10 +29,11 @@ def classpath(hikari=None):
 
 
 class Jvm:
-    def __init__(self, log, socket, options=("-XX:TieredStopAtLevel=1",), hikari=None):
+    def __init__(self, log, socket, options=("-XX:TieredStopAtLevel=1",), hikari=None, java=()):
+        """java is the command of another JVM, with its options and class path."""
         self.log_path = Path(log)
-        command = ["setpriv", "--pdeathsig", "KILL", "env", f"LEASEKEEPER_SOCKET={socket}", "java", "-XX:+UseSerialGC", *options,
-                   "-cp", classpath(hikari), "example.Commands"]
+        java = java or ("java", "-XX:+UseSerialGC", *options, "-cp", classpath(hikari))
+        command = ["setpriv", "--pdeathsig", "KILL", "env", f"LEASEKEEPER_SOCKET={socket}", *java, "example.Commands"]
         with self.log_path.open("w") as errors:
             self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, text=True)
 

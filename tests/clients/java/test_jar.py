@@ -44,6 +44,7 @@ def test_module_compiled_with_the_derived_name_runs_with_a_renamed_jar(jar, tmp_
     (tmp_path / "module-info.java").write_text(
         "module application { requires leasekeeper.hikari; requires com.zaxxer.hikari; requires com.fasterxml.jackson.core; }")
     needed = ":".join(str(path) for path in libraries() if path.name.startswith(("HikariCP-", "jackson-core-", "slf4j-api-")))
-    subprocess.run(["javac", "-p", f"{unnamed.filename}:{needed}", "-d", "out", "module-info.java", "Main.java"], cwd=tmp_path, check=True)
+    subprocess.run(["javac", "-p", f"{unnamed.filename}:{needed}", "-d", "out", "module-info.java", "Main.java"],
+                   cwd=tmp_path, check=True)
     command = ["java", *JAVA_OPTIONS, "-p", f"out:renamed.jar:{needed}", "-m", "application/application.Main"]
     assert subprocess.check_output(command, cwd=tmp_path, text=True) == "leasekeeper.hikari"
