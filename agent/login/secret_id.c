@@ -23,10 +23,10 @@ static void fail(struct secret_id_check *c, const struct vault_reply *reply, con
                 c->next_usec = USEC_NEVER;
                 report(c, mem_printf("path \"%s\" { capabilities = [\"%s\"] }", path, capability));
         } else if (reply->status > 0) {
-                log_warn("login: the lookup for verify_secret_id failed with HTTP status %ld; retrying in an hour",
+                log_warn("login: the lookup for verify_secret_id failed with HTTP status %ld; retrying within an hour",
                          (long)reply->status);
         } else {
-                log_warn("login: the lookup for verify_secret_id got no response; retrying in an hour");
+                log_warn("login: the lookup for verify_secret_id got no response; retrying within an hour");
         }
 }
 
@@ -95,6 +95,12 @@ uint64_t secret_id_follow(struct secret_id_check *c, struct token *t)
                 c->call = vault_link_send(c->link, LINK_LOOK_UP, &request, t, 0, on_token, c);
         }
         return c->next_usec;
+}
+
+void secret_id_vault_back(struct secret_id_check *c)
+{
+        if (c->next_usec != USEC_NEVER)
+                c->next_usec = 0;
 }
 
 void secret_id_cancel(struct secret_id_check *c)

@@ -21,6 +21,7 @@ struct secret_id_check { /* The owner sets the first four fields. */
 
 /* Call it after each event, and at the time that it returns. t is the usable token, or NULL. */
 uint64_t secret_id_follow(struct secret_id_check *c, struct token *t);
+void secret_id_vault_back(struct secret_id_check *c); /* Brings the retry of a failed lookup forward. */
 void secret_id_cancel(struct secret_id_check *c); /* Keeps the result. The next secret_id_follow() starts a new lookup. */
 void secret_id_done(struct secret_id_check *c);   /* Frees everything, and forgets the result. */
 

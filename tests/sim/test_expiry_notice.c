@@ -419,6 +419,25 @@ static void failed_lookup_keeps_the_date_and_is_retried_hourly(void **state)
         (void)state;
 }
 
+static void lookup_that_an_outage_prevented_follows_its_end(void **state)
+{
+        store_secret_id("first", 32 * DAY, DAY);
+        configure(IDLE);
+        for (int outage = 0; outage < 2; outage++) {
+                world.away = true;
+                if (outage == 0)
+                        restart();
+                else
+                        assert_int_equal(world_rotate("kv"), 202);
+                world_run_for(60);
+                world.away = false;
+                world_run_for(300);
+                assert_expiring("secret_id");
+                assert_int_equal(world_asked(LOOKUP), 2); /* The second outage interrupts no lookup. */
+        }
+        (void)state;
+}
+
 static void unknown_secret_id_warns_until_vault_knows_it(void **state)
 {
         store_secret_id("first", 0, 0);
@@ -454,6 +473,7 @@ int main(void)
                 world_test(reload_overtakes_a_denial_in_flight),
                 world_test(denied_token_lookup_is_named_until_the_setting_is_removed),
                 world_test(failed_lookup_keeps_the_date_and_is_retried_hourly),
+                world_test(lookup_that_an_outage_prevented_follows_its_end),
                 world_test(unknown_secret_id_warns_until_vault_knows_it),
         };
 
