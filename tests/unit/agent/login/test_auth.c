@@ -88,7 +88,7 @@ static void on_refused(const char *error, void *arg)
 /* A token in the state that ends so soon, by a method whose credentials are not there: each login fails at once. */
 static struct scene *scene_new(uint64_t left_usec, unsigned refusals)
 {
-        static const struct auth_events events = {on_token, on_dead, on_moved, on_refused, is_in_use, on_doubt};
+        static const struct auth_events events = {on_token, on_dead, on_moved, on_refused, is_in_use, on_doubt, NULL};
         const struct config_vault vault = {.address = mem_strdup("http://127.0.0.1:1"),
                                            .timeout_usec = USEC_PER_SEC,
                                            .rate_limit = 1000,
@@ -227,7 +227,7 @@ static bool has_credential(const struct scene *s, const char *text)
 
 static void load_again(struct scene *s)
 {
-        static const struct auth_events events = {on_token, on_dead, on_moved, on_refused, is_in_use, on_doubt};
+        static const struct auth_events events = {on_token, on_dead, on_moved, on_refused, is_in_use, on_doubt, NULL};
 
         auth_free(s->auth);
         metrics_free(s->metrics);
