@@ -170,6 +170,7 @@ static void look(struct db_pool *p, struct view *ret_view)
                 status->place_version = g->target.place->version;
                 status->working = !g->attempts.fault;
                 status->lacks_table = g->attempts.fault == DB_REFUSED;
+                status->refuses_sql = g->attempts.fault == DB_ROW;
                 status->old_closed = old == 0 && g->jobs == p->probes + p->supplies;
                 snprintf(ret_view->username, sizeof(ret_view->username), "%s", secret_bytes(g->target.login->username));
         }
@@ -192,8 +193,9 @@ static bool is_same(const struct db_pool_status *a, const struct db_pool_status 
                a->offered_login == b->offered_login && a->offered_place == b->offered_place &&
                a->login_denied == b->login_denied && a->newest_failed == b->newest_failed &&
                a->suspicions == b->suspicions && a->old_closed == b->old_closed && a->working == b->working &&
-               a->lacks_table == b->lacks_table && strcmp(a->error, b->error) == 0 &&
-               strcmp(a->username, b->username) == 0 && strcmp(a->write_error, b->write_error) == 0;
+               a->lacks_table == b->lacks_table && a->refuses_sql == b->refuses_sql &&
+               strcmp(a->error, b->error) == 0 && strcmp(a->username, b->username) == 0 &&
+               strcmp(a->write_error, b->write_error) == 0;
 }
 
 static void report_change(void *arg)

@@ -28,6 +28,7 @@ struct db_pool_status { /* borrowed while the callback runs */
         const char *username; /* of the generation in use, for the page; "" */
         bool working;         /* the last dial with the generation in use was good; false without one */
         bool lacks_table;     /* That dial failed because the table, a column or the database is missing or unusable. */
+        bool refuses_sql;     /* That dial failed with an unknown error after the login. */
         const char *write_error; /* the same: why notes cannot be written, though they may be read; "" as far as is known */
 };
 

@@ -116,6 +116,8 @@ static char *database_reason(const struct view *v)
 {
         if (v->database && v->s->lacks_table) /* The probe has only waited in vain for a session. */
                 return mem_strdup("database: the notes table is missing or unusable; restore it, or apply schema.sql");
+        if (v->database && v->s->refuses_sql)
+                return mem_strdup("database: a statement was refused; the log has the error");
         if (v->database)
                 return mem_printf("database: %s", v->database);
         return v->s->write_problem[0] ? mem_printf("database: notes cannot be written: %s", v->s->write_problem) : NULL;

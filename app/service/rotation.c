@@ -522,6 +522,7 @@ void rotation_status(const struct rotation *r, struct rotation_status *ret_statu
         s.username = db.username ? db.username : "";
         s.has_db = db.login_version != 0 && db.place_version != 0;
         s.lacks_table = db.lacks_table;
+        s.refuses_sql = db.refuses_sql;
         s.write_problem = db.write_error ? db.write_error : "";
         s.has_tls = r->held_len > CERTIFICATE;
         if (s.has_tls) {

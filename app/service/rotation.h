@@ -30,6 +30,7 @@ struct rotation_status { /* borrowed until the next turn of the loop */
         const char *username;      /* of the database, in use; "" */
         bool has_db;               /* a pair of login and place is in use */
         bool lacks_table;          /* The database responds, but its table is missing or unusable. */
+        bool refuses_sql;          /* It refuses the setup of a session for another reason. */
         const char *write_problem; /* for people: why the database takes no notes, though it may give them; "" */
         bool usable;               /* all that is needed is there: the pair, and where https is served a living certificate,
                                     * and where clients need one, their CA */

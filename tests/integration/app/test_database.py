@@ -89,6 +89,7 @@ def test_readyz_names_only_a_missing_table(stand):
     # Such a view refuses an INSERT with an error that notesd does not know.
     stand.mariadb.sql(f"CREATE ALGORITHM = TEMPTABLE VIEW {table} AS SELECT * FROM {table}_old")
     wait_until("/readyz to stop blaming a missing table", lambda: not names_the_table())
+    assert "database: a statement was refused" in stand.app.ask("GET", "/readyz").text
     wait_until("the log to name the error", lambda: "statement refused (1471:" in stand.app.process.log_text())
     stand.mariadb.sql(f"DROP VIEW {table}; RENAME TABLE {table}_old TO {table}")
     wait_until("/readyz to recover", lambda: stand.app.ask("GET", "/readyz").json()["reasons"] == [])
