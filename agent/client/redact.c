@@ -9,8 +9,9 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "agent/vault/vault_api.h"
+#include "agent/vault/vault_error.h"
 #include "common/buf.h"
+#include "common/encoding.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -66,12 +67,11 @@ static bool is_prose(const char *line, size_t start, size_t end)
         return true;
 }
 
-/* Finds the credentials that have too few ASCII letters and digits for mark_parts(). */
 static void mark_exact(char *line, const char *credential)
 {
         size_t len = strlen(credential);
 
-        for (char *found = line; len >= WHOLE_MIN && (found = strstr(found, credential)) != NULL; found += len)
+        for (char *found = line; len >= WHOLE_MIN && (found = strcasestr(found, credential)) != NULL; found += len)
                 if (!is_prose(line, (size_t)(found - line), (size_t)(found - line) + len))
                         memset(found, MARK, len);
 }
@@ -99,16 +99,69 @@ static void mark_parts(char *line, const char *credential)
         }
 }
 
-/* Marks a field up to the end of its object or of the line. This does not depend on the value, so it suits even a weak one. */
-static void mark_field(char *line, const char *name)
+static void mark_json_form(char *line, const char *credential)
 {
-        size_t len = strlen(name);
+        cleanup_json json_t *value = json_string(credential);
+        char text[VAULT_ERROR_MAX];
+        size_t len = json_dumpb(value, text, sizeof(text), JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
 
-        for (char *found = line; (found = strstr(found, name)) != NULL; found += len) {
-                const char *end = strrchr(found, '}');
+        if (len > 0 && len <= sizeof(text)) {
+                text[len - 1] = '\0'; /* The quotation marks are left out. */
+                mark_exact(line, text + 1);
+        }
+        secret_wipe(text, sizeof(text));
+}
 
-                if (found[len] && strchr("\"'\\%&=:", found[len]))
-                        memset(found, MARK, end ? (size_t)(end - found) : strlen(found));
+static void mark_url_form(char *line, const char *credential)
+{
+        cleanup_secret struct secret *text = secret_new(3 * strlen(credential));
+
+        for (const char *p = credential; *p; p++) {
+                char escape[4] = "%";
+                bool is_plain = isalnum((unsigned char)*p) || strchr("-._~", *p);
+
+                hex_write(p, 1, escape + 1);
+                (void)secret_append(text, is_plain ? p : escape, is_plain ? 1 : 3);
+        }
+        mark_exact(line, secret_bytes(text));
+}
+
+/* The exact forms find a credential that has few ASCII letters and digits, or that itself seems to contain escapes. */
+static void mark_credential(char *line, const char *credential)
+{
+        mark_exact(line, credential);
+        mark_json_form(line, credential);
+        mark_url_form(line, credential);
+        mark_parts(line, credential);
+}
+
+/* text follows a field's name. Return: its length up to the end of the value, or of the line if that is unclear; 0 without a value. */
+static size_t field_len(const char *text, const char *credential)
+{
+        size_t colon = strspn(text, "\"'\\"), len;
+
+        if (*text && strchr("=%&", *text))
+                return strlen(text);
+        if (text[colon] != ':' && text[colon] != '=')
+                return 0;
+        len = colon + 1 + strspn(text + colon + 1, " ");
+        if (colon == 0 && isalpha((unsigned char)text[len]) &&
+            strncmp(text + len, credential, strcspn(credential, " ")) != 0)
+                return 0; /* This is prose, such as "cannot verify password: account is locked". */
+        if (text[len] != '"')
+                return strlen(text);
+        for (len++; text[len] && text[len] != '"'; len++)
+                if (text[len] == '\\' && text[len + 1])
+                        len++;
+        return len;
+}
+
+/* A value that is too short or too ordinary to be searched for is still found by the name of its field. */
+static void mark_field(char *line, const char *name, const char *credential)
+{
+        for (char *found = line; (found = strcasestr(found, name)) != NULL;) {
+                found += strlen(name);
+                memset(found, MARK, field_len(found, credential));
         }
 }
 
@@ -135,8 +188,7 @@ void redact_credential(char **line, const struct secret *credential)
 {
         if (!credential)
                 return;
-        mark_exact(*line, secret_bytes(credential));
-        mark_parts(*line, secret_bytes(credential));
+        mark_credential(*line, secret_bytes(credential));
         hide_marked(line);
 }
 
@@ -157,9 +209,8 @@ void redact_request(char **line, const struct vault_request *request)
                         continue;
                 /* People choose passwords, and some choose secret IDs. Any other credential is long enough to be found. */
                 if (strcmp(names[i], "password") == 0 || strcmp(names[i], "secret_id") == 0)
-                        mark_field(*line, names[i]);
-                mark_exact(*line, credential);
-                mark_parts(*line, credential);
+                        mark_field(*line, names[i], credential);
+                mark_credential(*line, credential);
         }
         hide_marked(line);
 }

@@ -48,6 +48,9 @@ static void escaped_password_is_hidden_without_its_field(void **state)
                 {"two\tparts1", "two\\tparts1"},
                 {"two  spaces1", "two  spaces1"},
                 {"!$%&/()?", "!$%&/()?"},
+                {"Xk29fj%4dsl3ksQ7", "Xk29fj%254dsl3ksQ7"},
+                {"\320\277\320\260\321\200", "\\u043f\\u0430\\u0440"},
+                {"\320\277\320\260\321\200", "%D0%BF%D0%B0%D1%80"},
                 {"sunshine!", "sunshine!"},
                 {"sunshine", "'sunshine'"},
                 {"correct horse battery staple", "correct horse battery staple"},
@@ -67,12 +70,16 @@ static void weak_password_is_hidden_behind_its_field(void **state)
         check_login("password", "a} b", "body {\"password\": \"a} b\"} is barred", "body <hidden> is barred");
         check_login("password", "password", "barred: {\\\"password\\\":\\\"password\\\"}", "barred: <hidden>");
         check_login("password", "abc", "barred: ARGS:password: abc", "barred: <hidden>");
+        check_login("password", "abc", "barred: Password: abc", "barred: <hidden>");
+        check_login("password", "a\" b", "{\"body\":{\"password\":\"a\\\" b\"}, \"why\": 7}", "<hidden> \"why\": 7}");
+        check_login("password", "abc", "field \"password\" is barred", "field \"password\" is barred");
         check_login("secret_id", "web", "barred: secret_id=web", "barred: <hidden>");
 }
 
 static void vaults_own_words_do_not_reveal_a_password(void **state)
 {
         static const char *const errors[] = {"invalid username or password", "permission denied", "Vault is sealed",
+                                             "failed to verify password: account is locked",
                                              "authentication failed: LDAP Result Code 49 \"Invalid Credentials\""};
         static const char *const passwords[] = {
                 "password", "password!", "password123", "invalid", "Invalid",           "username",
