@@ -4,14 +4,17 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import datetime
+import logging
 import os
 import pprint
 import shutil
 import socket
 import ssl
 import subprocess
+import sys
 import threading
 import traceback
+import types
 
 import pytest
 
@@ -210,7 +213,7 @@ def test_ssl_context_serves_the_newest_certificate_from_memory(pool, client, bac
     assert files == {"/memfd:leasekeeper-tls (deleted)"}
 
 
-@pytest.mark.parametrize("form", [list, "\n".join], ids=["list", "string"])
+@pytest.mark.parametrize("form", [list, "\n".join, "".join], ids=["list", "string", "string-without-newline"])
 def test_ssl_context_sends_the_chain_of_a_certificate_in_kv(pool, client, form):
     def pki(path, **body):
         return pool.vault.write(f"{pool.mount}-pki/{path}", body)["data"]
@@ -223,6 +226,18 @@ def test_ssl_context_sends_the_chain_of_a_certificate_in_kv(pool, client, form):
     path = pool.write_static_secrets({"tls": {**data, "ca_chain": form(data["ca_chain"])}})["tls"]
     pool.start_agent(more=f'secret "tls" {{\n path = "{path}"\n allow {{ user = "@UID" }}\n}}')
     assert handshake(client.server_ssl_context("tls"), root)[0] == int(data["serial_number"].replace(":", ""), 16)
+
+
+def test_log_handler_may_wait_for_the_secret_that_the_uwsgi_warning_names(pool, client, monkeypatch):
+    has_secret, outcomes = threading.Event(), []
+    handler = logging.Handler()
+    handler.emit = lambda record: outcomes.append(("enable-threads" in record.getMessage(), has_secret.wait(30)))
+    monkeypatch.setitem(sys.modules, "uwsgi", types.SimpleNamespace(has_threads=False))
+    monkeypatch.setattr(logging.getLogger("leasekeeper"), "handlers", [handler])
+    pool.start_agent()
+    next(client.watch("db"))
+    has_secret.set()
+    assert wait_until("the warning", lambda: outcomes) == [(True, True)]
 
 
 def test_ssl_context_logs_a_changed_key_type(pool, client, caplog):

@@ -99,7 +99,8 @@ def test_revoked_user_is_replaced_although_the_server_asks_for_a_missing_plugin(
     pytest.param(["--enable-threads"], "next(client.watch('db'))", False, id="threads"),
     pytest.param([], "client.get('db')", False, id="plain-read")])
 def test_library_warns_if_uwsgi_does_not_run_its_threads(mysql_pool, flags, call, warns):
-    code = f"import leasekeeper, os; client = leasekeeper.Client(timeout=60); {call}; os._exit(7)"
+    code = (f"import leasekeeper, os, threading; client = leasekeeper.Client(timeout=60); {call}; "
+            "[each.join() for each in threading.enumerate() if 'warn' in each.name]; os._exit(7)")
     command = [PREFIX / "bin/uwsgi", "--socket", mysql_pool.agent.dir / "uwsgi.sock", "--need-app", "--lazy-apps", *flags,
                "--eval", code]
     result = subprocess.run(command, env=environment(mysql_pool.start_agent(), "pymysql"), stdin=subprocess.DEVNULL,

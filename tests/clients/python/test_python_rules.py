@@ -41,7 +41,8 @@ def test_errors_match_the_shared_table():
 
 def test_login_errors_are_classified():
     expected = {
-        Failure.WRONG_PASSWORD: [postgresql("08P01", "SASL authentication failed")],
+        Failure.WRONG_PASSWORD: [postgresql("08P01", "SASL authentication failed"),
+                                 Exception({"C": "XX000", "M": "password authentication failed"})],
         Failure.REFUSED: [postgresql("08P01", "no such user"),
                           postgresql(None, 'role "a" does not exist'), postgresql(None, 'permission denied for database "a"')],
         Failure.FULL: [postgresql(None, "sorry, too many clients already"), postgresql(None, "connection slots are reserved")],

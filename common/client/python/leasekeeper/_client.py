@@ -182,7 +182,9 @@ class Stream:
     def run(self) -> None:
         uwsgi, monkey = sys.modules.get("uwsgi"), sys.modules.get("gevent.monkey")
         if not getattr(uwsgi, "has_threads", True) and not (monkey and monkey.is_module_patched("threading")):
-            log.warning("an idle worker will miss rotations of secret %s; set uWSGI's option enable-threads", self.name)
+            # A log handler may use the database, and so wait for the secret that this thread has yet to fetch.
+            message = "an idle worker will miss rotations of secret %s; set uWSGI's option enable-threads"
+            start_thread("warn", lambda: log.warning(message, self.name))
         delay = 0.05
         while not self.stopped:
             try:

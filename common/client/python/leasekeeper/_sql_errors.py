@@ -24,7 +24,8 @@ def _code(error: BaseException) -> str:
     if is_mysql(error):
         return str(_number(error))
     if error.args and isinstance(error.args[0], dict):  # pg8000 passes on the fields of the server's message.
-        return str(error.args[0].get("C", ""))
+        code = str(error.args[0].get("C", ""))
+        return "" if code == "XX000" else code  # A pooler may report a refusal as an internal error, so the text decides.
     return str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or "")
 
 

@@ -6,6 +6,7 @@ import base64
 import ctypes
 import logging
 import os
+import re
 import socket
 import ssl
 import weakref
@@ -68,8 +69,8 @@ class ServerContext(ssl.SSLContext):
         if not data.get("certificate") or not data.get("private_key"):
             raise Error(f"secret {secret.name} is not a TLS certificate: it needs the fields certificate and private_key")
         chain = data.get("ca_chain") or []
-        if isinstance(chain, str):  # A certificate in KV often has its chain in one string.
-            chain = [chain]
+        if isinstance(chain, str):  # A certificate in KV often has its chain in one string, with any separator or none.
+            chain = re.findall(r"-----BEGIN CERTIFICATE-----\r?\n[^-]+\n-----END CERTIFICATE-----", chain)
         # The ssl module reads keys only from a path. This file exists only in memory.
         with open(_memfd_create("leasekeeper-tls"), "w", encoding="utf-8") as file:
             try:
