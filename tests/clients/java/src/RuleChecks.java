@@ -166,6 +166,7 @@ public final class RuleChecks {
         expect(Failure.OTHER, classify(new SQLException("Connection to alice:5432 refused.", "08001")));
         expect(Failure.OTHER, classify(new SQLException("database \"alice\" is not currently accepting connections", "55000")));
         expect(Failure.OTHER, classify(new SQLException("Giving up", "08001", new Exception("unknown host alice-db"))));
+        expect(Failure.OTHER, classify(new SQLException("FATAL: no such database: alice", "08P01")));
         expect(Failure.OTHER, classify(new SQLException("Connection refused", "08001")));
     }
 

@@ -76,6 +76,8 @@ func TestOutageIsNotReported(t *testing.T) {
 		errors.New("dial tcp: lookup app: no such host"),
 		fmt.Errorf("failed to connect to `user=app`: %w", pgError{"57P03", "the database system is starting up"}),
 		pgError{"55000", `database "app" is not currently accepting connections`},
+		pgError{"58000", `the pool of user "app" is down`},
+		pgError{"08P01", "no such database: app"},
 		mysqlMessage(1047, "WSREP has not yet prepared node for application use"),
 		mysqlMessage(1226, "User 'app' has exceeded the 'max_user_connections' resource"),
 	} {

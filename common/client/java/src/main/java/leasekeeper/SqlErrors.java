@@ -58,7 +58,7 @@ final class SqlErrors {
 
     /** The errors of an outage name the host or the database, which may have the same name as the user. They must not count. */
     private static boolean mayHideRefusal(Throwable e, String user) {
-        String text = String.valueOf(e.getMessage()).replaceAll("database \\S+", "");
+        String text = String.valueOf(e.getMessage()).replaceAll("database:? \\S+", "");
         if (text.contains("authentication plugin")) {
             return true; // The server may ask an unknown user for a plugin that the driver lacks.
         }
