@@ -9,7 +9,7 @@ from box import INSTALL, derive_image, provision, wait_until
 from operating import code
 
 TASK = "agent without root"
-DIRECTORY = "/home/web/.config/leasekeeper"
+DIRECTORY = "/srv/web/.config/leasekeeper"
 
 
 @pytest.fixture
@@ -21,15 +21,16 @@ def test_user_unit_survives_a_logout_a_restart_and_a_reboot(own_box, debs):
     box, stand = own_box.box, own_box.stand
     box.install([debs.agent])
     own_box.provision()
-    box.sh("useradd --create-home --shell /bin/sh web")
-    login = re.sub(r"/etc/leasekeeper|/run/credentials/leasekeeperd.service", DIRECTORY, own_box.agent_config().partition("listener")[0])
+    box.sh("useradd --create-home --home-dir /srv/web --shell /bin/sh web")
+    login = own_box.agent_config().partition("listener")[0]
+    login = re.sub(r"/etc/leasekeeper|/run/credentials/leasekeeperd.service", DIRECTORY, login)
     secret = f'secret "db" {{ path = "{stand.names.creds_path}"  grace = "1s"  allow {{ user = "web" }} }}'
     box.put(f"{DIRECTORY}/agent.hcl", login + code(TASK, "listener") + secret)
     box.put(f"{DIRECTORY}/role-id", provision.role_id(own_box.vault, stand.names))
     box.put(f"{DIRECTORY}/secret-id", provision.secret_id(own_box.vault, stand.names), "0600")
     box.copy_in(own_box.bao.ca_file, f"{DIRECTORY}/vault-ca.pem")
-    box.put("/home/web/.config/systemd/user/leasekeeperd.service", code(TASK, "[Service]"))
-    box.sh(f"chown -R web: /home/web && chmod 0700 {DIRECTORY}")
+    box.put("/srv/web/.config/systemd/user/leasekeeperd.service", code(TASK, "[Service]"))
+    box.sh(f"chown -R web: /srv/web && chmod 0700 {DIRECTORY}")
     commands = code(TASK, "loginctl")
     export = re.search(r"^export .*", commands, re.M)[0]
 
