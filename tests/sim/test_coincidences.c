@@ -146,6 +146,27 @@ static void lookup_does_not_hide_a_failing_replacement(void **state)
         (void)state;
 }
 
+/* The grace period of the first lease delays the replacement, which would also end the failure. */
+static void failed_renewal_at_max_ttl_is_retried_after_a_lookup(void **state)
+{
+        world.lease_s = 3000;
+        world.max_s = world.lease_s + 10;
+        world.token_s = 1e6;
+        configure("secret \"db\" {\n path = \"" DB "\"\n grace = \"10m\"\n" FILE_BLOCK("out") "}\n");
+        rotate("db");
+        world_pause(100);
+        world_run_for(20);
+        world_at("sys/leases/renew")->status = 500;
+        world_pause(100);
+        world_run_for(20);
+        assert_string_equal(health(), "degraded");
+        world_at("sys/leases/renew")->status = 0;
+        world_run_for(100);
+        assert_string_equal(health(), "ok");
+        assert_file("out", "u2");
+        (void)state;
+}
+
 /* The pause leaves 30 s after the outage, and the agent would otherwise take up to twice the outage's length. */
 static void pause_during_an_outage(double ttl_s)
 {
@@ -589,6 +610,7 @@ int main(void)
                 TEST(lookup_that_finds_an_earlier_expiry_advances_the_renewal),
                 TEST(renewal_at_max_ttl_does_not_hide_a_failing_replacement),
                 TEST(lookup_does_not_hide_a_failing_replacement),
+                TEST(failed_renewal_at_max_ttl_is_retried_after_a_lookup),
                 TEST(lease_is_renewed_at_once_after_a_pause_in_an_outage),
                 TEST(token_is_renewed_at_once_after_a_pause_in_an_outage),
                 TEST(token_is_looked_up_if_its_renewal_fails_after_a_pause),
