@@ -35,6 +35,7 @@ bool checks_renewal_is_due(unsigned lease); /* It is a current lease, and past t
 
 /* The events of the history call these. */
 void checks_on_start(void);
+void checks_on_stop(void);
 void checks_on_config(void); /* at a start or a reload */
 void checks_on_pause(void);
 void checks_on_rotate(unsigned role);
