@@ -228,6 +228,22 @@ def test_ssl_context_sends_the_chain_of_a_certificate_in_kv(pool, client, form):
     assert handshake(client.server_ssl_context("tls"), root)[0] == int(data["serial_number"].replace(":", ""), 16)
 
 
+def test_ssl_context_serves_a_certificate_whose_chain_is_an_unusable_string(pool, client, caplog):
+    _, root = certificate_block(pool)
+    data = pool.vault.write(f"{pool.mount}-pki/issue/app", {"common_name": "localhost", "ttl": "1h"})["data"]
+    lines = data["issuing_ca"].splitlines()
+    damaged = "\n".join(lines[:3] + lines[4:])
+    paths = pool.write_static_secrets({"string": {**data, "ca_chain": damaged}, "list": {**data, "ca_chain": [damaged]},
+                                       "key": {**data, "ca_chain": data["issuing_ca"], "private_key": "none"}})
+    pool.start_agent(more="".join(f'secret "{name}" {{\n path = "{path}"\n allow {{ user = "@UID" }}\n}}\n' for name, path in paths.items()))
+    for name in ("list", "key"):
+        with pytest.raises(leasekeeper.Error, match="unusable certificate or key"):
+            client.server_ssl_context(name)
+    assert "ca_chain" not in caplog.text
+    assert handshake(client.server_ssl_context("string"), root)[0] == int(data["serial_number"].replace(":", ""), 16)
+    assert "without its ca_chain" in caplog.text
+
+
 def test_log_handler_may_wait_for_the_secret_that_the_uwsgi_warning_names(pool, client, monkeypatch):
     has_secret, outcomes = threading.Event(), []
     handler = logging.Handler()

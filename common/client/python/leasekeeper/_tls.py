@@ -63,25 +63,36 @@ class ServerContext(ssl.SSLContext):
         if self._wraps < 2:
             raise Error("this Python's ssl module does not call SSLContext._wrap_socket and _wrap_bio; upgrade leasekeeper")
 
+    def _load_pem(self, blocks: list[str]) -> None:
+        # The ssl module reads keys only from a path. This file exists only in memory.
+        with open(_memfd_create("leasekeeper-tls"), "w", encoding="utf-8") as file:
+            file.write("\n".join(blocks))
+            file.flush()
+            # A mismatched key would leave this context unusable, so a scratch context tries the pair first.
+            for context in (ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), self):
+                context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")
+
+    def _load_with_string_chain(self, name: str, pair: list[str], chain: str) -> None:
+        """A certificate in KV often has its chain in one string, with any separator or none. Its clients may not need that chain."""
+        try:
+            self._load_pem(pair + re.findall(r"-----BEGIN CERTIFICATE-----\r?\n[^-]+\n-----END CERTIFICATE-----", chain))
+        except ssl.SSLError as error:
+            self._load_pem(pair)
+            log.warning("serving the certificate of secret %s without its ca_chain, which OpenSSL refuses: %s", name, error)
+
     def _load(self, secret: Secret) -> None:
         self._version = secret.version
         data = secret.data
         if not data.get("certificate") or not data.get("private_key"):
             raise Error(f"secret {secret.name} is not a TLS certificate: it needs the fields certificate and private_key")
-        chain = data.get("ca_chain") or []
-        if isinstance(chain, str):  # A certificate in KV often has its chain in one string, with any separator or none.
-            chain = re.findall(r"-----BEGIN CERTIFICATE-----\r?\n[^-]+\n-----END CERTIFICATE-----", chain)
-        # The ssl module reads keys only from a path. This file exists only in memory.
-        with open(_memfd_create("leasekeeper-tls"), "w", encoding="utf-8") as file:
-            try:
-                file.write("\n".join([data["private_key"], data["certificate"], *chain]))
-                file.flush()
-                path = f"/proc/self/fd/{file.fileno()}"
-                # A mismatched key would leave this context unusable, so a scratch context tries the pair first.
-                for context in (ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), self):
-                    context.load_cert_chain(path, password="")
-            except (ssl.SSLError, TypeError) as error:
-                raise Error(f"secret {secret.name} has an unusable certificate or key: {error}") from None
+        pair, chain = [data["private_key"], data["certificate"]], data.get("ca_chain") or []
+        try:
+            if isinstance(chain, str):
+                self._load_with_string_chain(secret.name, pair, chain)
+            else:
+                self._load_pem([*pair, *chain])
+        except (ssl.SSLError, TypeError) as error:
+            raise Error(f"secret {secret.name} has an unusable certificate or key: {error}") from None
         # OpenSSL keeps one certificate for each key type, and the ssl module cannot remove one.
         self._key_types.add(_key_type(data["certificate"]))
         if len(self._key_types) > 1:
