@@ -30,8 +30,9 @@ _leasekeeper() {
                 esac
         done
         [ "$cur" != = ] || cur=''
+        [ "$prev" != = ] || [[ ${COMP_WORDS[COMP_CWORD - 2]} != *-socket ]] || prev=-socket
         case $command:$prev in
-        *:-socket | *:--socket | :=) _leasekeeper_files "$cur" && return ;;
+        *:-socket | *:--socket) _leasekeeper_files "$cur" && return ;;
         explain:-user | explain:--user) words=$(compgen -u) ;;
         explain:-pid | explain:--pid) words=$(cd /proc && printf '%s\n' [0-9]*) ;;
         exec:-env-all | exec:--env-all) words=$(_leasekeeper_secrets "${socket[@]}") ;;

@@ -70,3 +70,10 @@ def test_the_names_of_secrets(stand):
     for words in (["get"], ["watch"], ["rotate"], ["explain"], ["exec", "-env-all"]):
         assert complete("leasekeeper", "-socket", agent.socket, *words, "d") == {"db", "dbinfo"}, words
         assert complete("leasekeeper", "-socket", "=", agent.socket, *words, "t") == {"tls"}, words
+
+
+def test_socket_option_offers_files_in_any_position(tmp_path):
+    path = tmp_path / "agent.sock"
+    path.touch()
+    for words in (["-socket"], ["-socket", "="], ["status", "-socket"], ["status", "--socket", "="]):
+        assert complete("leasekeeper", *words, f"{tmp_path}/a") == {str(path)}, words
