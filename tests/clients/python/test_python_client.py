@@ -235,7 +235,8 @@ def test_ssl_context_serves_a_certificate_whose_chain_is_an_unusable_string(pool
     damaged = "\n".join(lines[:3] + lines[4:])
     paths = pool.write_static_secrets({"string": {**data, "ca_chain": damaged}, "list": {**data, "ca_chain": [damaged]},
                                        "key": {**data, "ca_chain": data["issuing_ca"], "private_key": "none"}})
-    pool.start_agent(more="".join(f'secret "{name}" {{\n path = "{path}"\n allow {{ user = "@UID" }}\n}}\n' for name, path in paths.items()))
+    pool.start_agent(more="".join(f'secret "{name}" {{\n path = "{path}"\n allow {{ user = "@UID" }}\n}}\n'
+                                  for name, path in paths.items()))
     for name in ("list", "key"):
         with pytest.raises(leasekeeper.Error, match="unusable certificate or key"):
             client.server_ssl_context(name)
