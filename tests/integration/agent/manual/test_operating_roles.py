@@ -164,7 +164,14 @@ def test_objects_of_a_dynamic_user_are_repaired(host, creator, request):
     database.sql(code(task, "SET GLOBAL"))
     if creator == "dropped":
         assert re.search(f"1449.*{dynamic}", host.reader.run(repair).stderr)
-        database.sql(code("error 1449", "CREATE USER").replace("NAME", dynamic))
+        database.sql(code("that repair fails", "CREATE USER").replace("NAME", dynamic))
+    else:
+        # An administrator who may drop an object, but not name another definer, loses the trigger until the next attempt.
+        database.sql("CREATE USER limited")
+        request.addfinalizer(lambda: database.sql("DROP USER limited"))
+        database.sql("GRANT ALL ON notes.* TO limited")
+        assert "ERROR 1227" in host.reader.run(repair.replace("mysql notes <", "mysql -ulimited --password= notes <")).stderr
+        assert not database.sql("SHOW TRIGGERS FROM notes")
     host.sh(repair)
     assert "GRANT EXECUTE ON FUNCTION" in host.sh("mysql -Ne 'SHOW GRANTS FOR reader'")
     if creator == "dropped":
