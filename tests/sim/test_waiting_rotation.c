@@ -352,6 +352,28 @@ static void dropped_user_is_replaced_during_a_grace_period(void **state)
         (void)state;
 }
 
+static void dropped_users_do_not_cancel_the_revocation_of_a_valid_lease(void **state)
+{
+        char error[100];
+
+        configure(BLOCK("grace = \"5m\"\n mint_burst = 20"));
+        rotate("db");
+        for (unsigned user = 2; user <= 5; user++) {
+                assert_int_equal(world.leases, user);
+                snprintf(error, sizeof(error), "failed to renew entry: role \"u%u\" does not exist (SQLSTATE 42704)",
+                         user);
+                world_at("sys/leases/renew")->status = 400;
+                world_at("sys/leases/renew")->error = error;
+                world_step_clock(60);
+                world_run_for(10);
+        }
+        world_at("sys/leases/renew")->status = 0;
+        world_run_for(280);
+        assert_false(first_lease_lives());
+        assert_file("out", "u6");
+        (void)state;
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, world_teardown)
 
 int main(void)
@@ -375,6 +397,7 @@ int main(void)
                 T(throttled_lookup_does_not_delay_the_rotation),
                 T(signal_withdraws_no_lease_while_mints_fail),
                 T(dropped_user_is_replaced_during_a_grace_period),
+                T(dropped_users_do_not_cancel_the_revocation_of_a_valid_lease),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -48,7 +48,7 @@ vault)
         ;;
 [0-4])
         prove "rules-$1" "agent/rules, $1 replaced versions" -cpp-extra-args="-DREPLACED=$1" -eva-domains octagon -eva-slevel 40 \
-                -eva-auto-loop-unroll 8 -eva-slevel-function lease_to_evict:1000 -eva-split-return-function lease_to_evict:0:1:2:3 \
+                -eva-auto-loop-unroll 8 -eva-slevel-function life_lease_to_evict:1000 -eva-split-return-function life_lease_to_evict:0:1:2:3 \
                 tests/verify/proof/rules.c agent/rules/bucket.c agent/rules/kind.c agent/rules/lease.c \
                 agent/rules/life*.c agent/rules/revocation.c agent/rules/token.c agent/rules/trust.c common/backoff.c
         ;;
