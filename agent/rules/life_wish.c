@@ -13,6 +13,12 @@ static int rank(enum life_why why)
         }
 }
 
+/* A consumer may accept the version after all, and a reload may restore its parameters. */
+static bool is_withdrawable(enum life_why why)
+{
+        return why == LIFE_WHY_REJECTED || why == LIFE_WHY_CHANGED;
+}
+
 void life_wish_unfulfilled(struct life *l)
 {
         life_wish(l, l->in_flight_wish, 0);
@@ -21,11 +27,11 @@ void life_wish_unfulfilled(struct life *l)
 
 void life_wish(struct life *l, enum life_why why, uint64_t at_usec)
 {
-        enum life_why other = why == LIFE_WHY_REJECTED ? l->wish : why;
+        enum life_why other = is_withdrawable(why) ? l->wish : why;
 
         if (l->pending.number > 0 && (why == LIFE_WHY_ROTATE || why == LIFE_WHY_SIGNAL))
                 l->pending.next_wish = why;
-        if ((why == LIFE_WHY_REJECTED) != (l->wish == LIFE_WHY_REJECTED) && rank(other) > rank(l->outranked))
+        if (is_withdrawable(why) != is_withdrawable(l->wish) && rank(other) > rank(l->outranked))
                 l->outranked = other;
         if (rank(why) <= rank(l->wish))
                 return;
@@ -33,15 +39,22 @@ void life_wish(struct life *l, enum life_why why, uint64_t at_usec)
         l->wish_usec = at_usec;
 }
 
+/* A change that a reject has outranked needs no record, because life_match() finds it again. */
+static void withdraw(struct life *l, enum life_why why)
+{
+        if (l->in_flight_wish == why)
+                l->in_flight_wish = l->outranked;
+        if (l->wish == why)
+                l->wish = l->outranked;
+        if (!is_withdrawable(l->wish) && !is_withdrawable(l->in_flight_wish))
+                l->outranked = LIFE_WHY_NONE;
+}
+
 void life_withdraw_reject(struct life *l)
 {
         l->denied_usec = 0;
         l->denied_again = false;
-        if (l->in_flight_wish == LIFE_WHY_REJECTED)
-                l->in_flight_wish = l->outranked;
-        if (l->wish == LIFE_WHY_REJECTED)
-                l->wish = l->outranked;
-        l->outranked = LIFE_WHY_NONE;
+        withdraw(l, LIFE_WHY_REJECTED);
 }
 
 void life_match(struct life *l, bool outdated)
@@ -51,7 +64,7 @@ void life_match(struct life *l, bool outdated)
         if (outdated)
                 life_wish(l, LIFE_WHY_CHANGED, 0);
         else if (l->wish == LIFE_WHY_CHANGED)
-                l->wish = LIFE_WHY_NONE;
+                withdraw(l, LIFE_WHY_CHANGED);
 }
 
 /* How a request for the old ones failed says nothing about the new ones. */

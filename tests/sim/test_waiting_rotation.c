@@ -374,6 +374,53 @@ static void dropped_users_do_not_cancel_the_revocation_of_a_valid_lease(void **s
         (void)state;
 }
 
+static void configure_wrong_path(void)
+{
+        world_at(DB "2")->status = 400;
+        configure("secret \"db\" {\n path = \"" DB "2\"\n" FILE_BLOCK("out") "}\n");
+        world_run_for(10);
+}
+
+static void restore_path_and_expect(const char *user)
+{
+        world_run_for(10);
+        world_acknowledge("db");
+        world_at(DB)->status = 0;
+        configure(BLOCK(""));
+        world_run_for(100);
+        assert_file("out", user);
+}
+
+static void restored_path_keeps_the_lease(void **state)
+{
+        configure(BLOCK(""));
+        configure_wrong_path();
+        restore_path_and_expect("u1");
+        (void)state;
+}
+
+static void restored_path_does_not_cancel_the_move_to_a_new_token(void **state)
+{
+        configure(BLOCK(""));
+        configure_wrong_path();
+        relogin();
+        restore_path_and_expect("u2");
+        configure_wrong_path();
+        restore_path_and_expect("u2");
+        (void)state;
+}
+
+static void restored_path_does_not_cancel_a_pending_rotation(void **state)
+{
+        configure(BLOCK(""));
+        world_at(DB)->status = 400;
+        world_signal(SIGUSR1);
+        world_run_for(10);
+        configure_wrong_path();
+        restore_path_and_expect("u2");
+        (void)state;
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, world_teardown)
 
 int main(void)
@@ -398,6 +445,9 @@ int main(void)
                 T(signal_withdraws_no_lease_while_mints_fail),
                 T(dropped_user_is_replaced_during_a_grace_period),
                 T(dropped_users_do_not_cancel_the_revocation_of_a_valid_lease),
+                T(restored_path_keeps_the_lease),
+                T(restored_path_does_not_cancel_the_move_to_a_new_token),
+                T(restored_path_does_not_cancel_a_pending_rotation),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
