@@ -165,6 +165,7 @@ def test_objects_of_a_dynamic_user_are_repaired(host, creator, request):
     if creator == "dropped":
         assert re.search(f"1449.*{dynamic}", host.reader.run(repair).stderr)
         database.sql(code("that repair fails", "CREATE USER").replace("NAME", dynamic))
+        host.sh("mv repair.sql first.sql\n" + repair)
     else:
         # An administrator who may drop an object, but not name another definer, loses the trigger until the next attempt.
         database.sql("CREATE USER limited")
@@ -172,7 +173,8 @@ def test_objects_of_a_dynamic_user_are_repaired(host, creator, request):
         database.sql("GRANT ALL ON notes.* TO limited")
         assert "ERROR 1227" in host.reader.run(repair.replace("mysql notes <", "mysql -ulimited --password= notes <")).stderr
         assert not database.sql("SHOW TRIGGERS FROM notes")
-    host.sh(repair)
+        assert "repair.sql" in host.reader.run(code(task, "{").replace("mysqldump", dump)).stderr
+        host.sh(code(task, "mysql notes"))
     assert "GRANT EXECUTE ON FUNCTION" in host.sh("mysql -Ne 'SHOW GRANTS FOR reader'")
     if creator == "dropped":
         database.sql(f"DROP USER '{dynamic}'")
