@@ -88,7 +88,7 @@ def test_recipe_boots_while_vault_is_sealed(own_stand, manager, disk):
     agent, file, in_use = stand.make_agent(), disk / "app.env", disk / "in-use"
     stand.ids.give(disk, agent.uid, 0o700)
     text = block("Booting while Vault is sealed", "hcl").replace('"30s"', '"2s"').replace("secret/app", stand.names.kv1_path)
-    text = re.sub(r"unit = .*\"", f'exec = ["install", "{file}", "{in_use}"]', text)
+    text = re.sub(r"unit = .*\"", f'exec = ["cp", "--no-preserve=mode", "{file}", "{in_use}"]', text)
     agent.config = None
     agent.configure(text.replace("/var/lib/leasekeeper", str(disk)).replace("myapp", str(stand.ids.app_group)))
     agent.write_credentials()
