@@ -33,11 +33,12 @@ def test_cron_sends_mail_only_while_the_agent_fails(own_box, request, installati
 
     def mail_of_next_run():
         """Debian's cron closes the job's session after it has sent the mail."""
-        def runs():
-            return box.messages("-t CRON").count("session closed")
-        before = runs()
+        def sessions(state):
+            return box.messages("-t CRON").count(f"session {state}")
+        wait_until("a running job to end", lambda: sessions("closed") == sessions("opened"))
         box.sh(f": >{MAIL}")
-        wait_until("the job to run", lambda: runs() > before, 180)
+        before = sessions("opened")  # One of these jobs may have lost its mail just now.
+        wait_until("the job to run", lambda: sessions("closed") > before, 180)
         return box.sh(f"cat {MAIL}")
 
     box.sh("systemctl stop notesd leasekeeperd.socket leasekeeperd")
