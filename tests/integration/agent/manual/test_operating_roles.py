@@ -17,12 +17,14 @@ from tutorial_reader import install_into, new_reader
 pytestmark = pytest.mark.vault
 
 NUMBERS = itertools.count()
-MYSQL = """sh -c 'MYSQL_PWD=$DB_PASSWORD mysql --no-defaults --default-character-set=utf8mb4 \
+MYSQL = """sh -c 'MYSQL_PWD=$DB_PASSWORD mysql --no-defaults --comments --default-character-set=utf8mb4 \
     -h "$DB_HOST" -P "$DB_PORT" -u "$DB_USER" -N notes'"""
-# The first view in alphabetical order depends on the second, which depends on the function.
+# The first view in alphabetical order depends on the last, which depends on the function.
+# With a dropped definer, the server cannot show the view `sample`, so the first repair.sql is incomplete.
 OBJECTS = """
-CREATE FUNCTION tidy(t TEXT) RETURNS TEXT DETERMINISTIC RETURN TRIM(t);
-CREATE TRIGGER tidy BEFORE INSERT ON notes FOR EACH ROW SET NEW.text = tidy(NEW.text);
+CREATE FUNCTION tidy(t TEXT) RETURNS TEXT DETERMINISTIC RETURN /* both ends */ TRIM(t);
+CREATE TRIGGER tidy BEFORE INSERT ON notes FOR EACH ROW SET /* no spaces */ NEW.text = tidy(NEW.text);
+CREATE VIEW sample AS SELECT tidy(' a ') AS text;
 CREATE VIEW tidied AS SELECT id, tidy(text) AS text FROM notes;
 CREATE ALGORITHM=MERGE VIEW `all notes` AS SELECT id, text FROM tidied WHERE text != 'é\\t\\n\\\\' WITH CHECK OPTION;
 CREATE EVENT sweep ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM notes WHERE text = '';
@@ -138,7 +140,7 @@ def test_objects_of_a_dynamic_user_are_repaired(host, creator, request):
     database, task = host.database, "repair views"
 
     def definitions():
-        objects = ("FUNCTION tidy", "VIEW tidied", "VIEW `all notes`", "EVENT sweep")
+        objects = ("FUNCTION tidy", "VIEW sample", "VIEW tidied", "VIEW `all notes`", "EVENT sweep")
         return [host.sh(f"mysql --default-character-set=utf8mb4 -Ne 'SHOW CREATE {name}' notes") for name in objects]
 
     host.sh(DYNAMIC_ROLE)
@@ -157,28 +159,28 @@ def test_objects_of_a_dynamic_user_are_repaired(host, creator, request):
     dump = os.path.join(os.path.dirname(shutil.which(database.client_program)), "mysqldump")
     if database.kind == "mysql":
         dump += " " + code(task, "--set-gtid")
-    repair = code(task, "{").replace("mysqldump", dump) + code(task, "mysql notes")
+    generate, apply = code(task, "{").replace("mysqldump", dump), code("apply that repair", "mysql notes")
     host.sh(create_user)
     database.sql("GRANT EXECUTE ON FUNCTION notes.tidy TO reader")
     request.addfinalizer(lambda: database.sql("SET GLOBAL automatic_sp_privileges = DEFAULT"))
-    database.sql(code(task, "SET GLOBAL"))
+    database.sql(code("apply that repair", "SET GLOBAL"))
+    # An administrator who may drop an object, but not name another definer, loses the trigger until the next attempt.
+    database.sql("CREATE USER limited")
+    request.addfinalizer(lambda: database.sql("DROP USER limited"))
+    database.sql("GRANT ALL ON notes.* TO limited")
+    errors = host.reader.run(generate).stderr
+    assert "ERROR 1227" in host.reader.run(f"{apply} -ulimited --password=").stderr
+    assert not database.sql("SHOW TRIGGERS FROM notes")
+    assert "repair.sql" in host.reader.run(generate).stderr
     if creator == "dropped":
-        assert re.search(f"1449.*{dynamic}", host.reader.run(repair).stderr)
+        assert re.search(f"1449.*{dynamic}", errors)
         database.sql(code("that repair fails", "CREATE USER").replace("NAME", dynamic))
-        host.sh("mv repair.sql first.sql\n" + repair)
-    else:
-        # An administrator who may drop an object, but not name another definer, loses the trigger until the next attempt.
-        database.sql("CREATE USER limited")
-        request.addfinalizer(lambda: database.sql("DROP USER limited"))
-        database.sql("GRANT ALL ON notes.* TO limited")
-        assert "ERROR 1227" in host.reader.run(repair.replace("mysql notes <", "mysql -ulimited --password= notes <")).stderr
-        assert not database.sql("SHOW TRIGGERS FROM notes")
-        assert "repair.sql" in host.reader.run(code(task, "{").replace("mysqldump", dump)).stderr
-        host.sh(code(task, "mysql notes"))
+        host.sh(f"{apply}\nrm repair.sql\n{generate}")
+    host.sh(apply)
     assert "GRANT EXECUTE ON FUNCTION" in host.sh("mysql -Ne 'SHOW GRANTS FOR reader'")
     if creator == "dropped":
         database.sql(f"DROP USER '{dynamic}'")
-    host.sh("gpasswd() { :; }\n" + code(task, "vault delete"))
+    host.sh("gpasswd() { :; }\n" + code("apply that repair", "vault delete"))
     add_static_role(host, setup.replace(create_user, ""))
     wait_until("the dynamic user to be dropped", lambda: not database.users("migrate"))
     assert_objects_survive_rotations(host)
