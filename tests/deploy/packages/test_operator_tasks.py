@@ -141,7 +141,8 @@ def test_clone_gets_its_own_login_user_and_key(own_box, shell):
     shell(answer)
     clone = identity()
     assert not set(original) & set(clone)
-    shell(code("clone a virtual", "leasekeeper relogin"))
+    # rotate exits with 1 if relogin has already replaced the lease, because the next replacement must wait.
+    shell(code("clone a virtual", "leasekeeper relogin"), "logged in;...tls: version ...")
     wait_until("everything to be replaced", lambda: not set(clone) & set(identity()))
     wait_until("the clone's first user to be dropped", lambda: clone[0] not in own_box.mariadb.users("notes"))
     assert original[0] in own_box.mariadb.users("notes")
