@@ -116,8 +116,9 @@ struct fake_answer fake_call(struct http_client *c, const struct http_client_req
 
         http_client_send(c, request, fake_on_answer, &a);
         assert_false(a.there); /* never before send returns */
-        fake_run_loop();
-        assert_true(a.there);
+        /* The end of another call stops the loop too. */
+        while (!a.there)
+                fake_run_loop();
         return a;
 }
 

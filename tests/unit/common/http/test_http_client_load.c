@@ -78,9 +78,10 @@ static void mute_stop(struct mute_server *s)
         close(s->fd);
 }
 
+/* The assertions come last, because a failed one would leave calls that write to this stack frame. */
 static void bulk_calls_connect_a_few_at_a_time_even_if_handshakes_hang(void **state)
 {
-        uint64_t start_usec = clock_boottime_usec();
+        uint64_t start_usec = clock_boottime_usec(), took_usec;
         struct fake_answer a = {0};
         struct mute_server s;
 
@@ -88,16 +89,17 @@ static void bulk_calls_connect_a_few_at_a_time_even_if_handshakes_hang(void **st
         mute_start(&s);
         send_many(s.client, 100, true, &a);
         run_until(mute_count(&s) > (size_t)3 * HTTP_CLIENT_HANDSHAKES);
-        assert_true(clock_boottime_usec() - start_usec >= 3 * HTTP_CLIENT_HANDSHAKE_USEC);
-        assert_int_equal(a.left, 100);
+        took_usec = clock_boottime_usec() - start_usec;
         mute_stop(&s);
+        assert_true(took_usec >= 3 * HTTP_CLIENT_HANDSHAKE_USEC);
+        assert_int_equal(a.left, 100);
 }
 
 static void short_queue_waits_briefly_for_the_only_connection(void **state)
 {
         struct fake_answer a = {0};
         struct mute_server s;
-        uint64_t start_usec;
+        uint64_t start_usec, took_usec;
 
         (void)state;
         mute_start(&s);
@@ -106,9 +108,10 @@ static void short_queue_waits_briefly_for_the_only_connection(void **state)
         start_usec = clock_boottime_usec();
         send_many(s.client, 1, false, &a);
         run_until(mute_count(&s) == 2);
-        assert_true(clock_boottime_usec() - start_usec >= 10 * USEC_PER_MSEC);
-        assert_int_equal(a.left, 2);
+        took_usec = clock_boottime_usec() - start_usec;
         mute_stop(&s);
+        assert_true(took_usec >= 10 * USEC_PER_MSEC);
+        assert_int_equal(a.left, 2);
 }
 
 static void keep_times(const struct http_client_reply *reply, void *arg)
@@ -132,9 +135,9 @@ static void transfer_time_leaves_out_the_wait_in_the_pool(void **state)
         run_until(count_requests("many") == 1);
         http_client_send(c, &(struct http_client_request){.method = "GET", .path = "/v1/timed"}, keep_times, &times);
         run_until(times.took_usec > 0);
+        http_client_free(c);
         assert_true(times.transfer_usec >= 45 * USEC_PER_MSEC);
         assert_true(times.took_usec >= times.transfer_usec + 9 * USEC_PER_MSEC);
-        http_client_free(c);
 }
 
 /* The bulk calls never end, so a call behind them would get no connection. */
