@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import os
+import select
 import socket
 
 import pytest
@@ -124,6 +125,26 @@ def test_hanging_proxy_delays_no_request_of_a_keeper(scene):
 
     # Requests that were sent outlive their callers, and would hold more descriptors than the final check allows.
     wait_until("the rest to be dropped", lambda: scene.metric('leasekeeper_proxy_pending_requests{state="waiting"}') == 0, 60)
+    scene.vault.script("kv/hangs", [])
+    scene.vault.drop_connections()
+
+
+def test_hanging_write_gives_way_only_if_its_caller_has_stopped_sending(scene):
+    start(scene, "limits { max_requests = 10 }\n")
+    scene.vault.script("kv/hangs", forever({"half_open": True}))
+    connections = []
+    try:
+        for _ in range(8):
+            connections.append(send_raw(scene, "POST /v1/kv/hangs HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}"))
+            wait_until("the request to reach Vault", lambda: scene.count("kv/hangs") == len(connections), 60)
+        *older, newest = connections  # A timeout would end the older requests first.
+        newest.shutdown(socket.SHUT_WR)
+        assert call(scene, "GET", KV).status == 200
+        assert newest.recv(12) == b"HTTP/1.1 502"
+        assert not select.select(older, [], [], 0)[0] and scene.count("kv/hangs") == 8
+    finally:
+        for connection in connections:
+            connection.close()
     scene.vault.script("kv/hangs", [])
     scene.vault.drop_connections()
 
