@@ -5,6 +5,7 @@ import signal
 import socket
 
 import pytest
+from agent_support import socket_activation
 from daemons import Agent
 from vault import FakeVault
 
@@ -99,7 +100,7 @@ def test_stop_deletes_only_its_own_socket(agent, kind):
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_socket_of_the_service_manager_is_reported_but_never_deleted(agent, is_deleted):
     path = configure(agent, "unix")
-    agent.prefix += ["systemd-socket-activate", "-l", f"{agent.dir}/agent.sock", "-l", str(path)]
+    agent.prefix += socket_activation(f"{agent.dir}/agent.sock", path)
     agent.launch().wait_log("app.sock as 4")
     agent.process.wait_for("health", lambda: agent.health() == 200)
     if is_deleted:

@@ -5,7 +5,7 @@ from socket import AF_UNIX
 from socket import socket as new_socket
 
 import pytest
-from agent_support import TEMPLATE
+from agent_support import TEMPLATE, socket_activation
 from daemons import Agent
 import daemons
 from vault import FakeVault
@@ -65,7 +65,7 @@ def test_only_the_restricted_listener_stays_closed(agent, words, wrong, right):
 
 def test_closed_listener_disconnects_the_clients_of_its_socket_unit(agent):
     agent.configure(TEMPLATE + PROXY + SOCKET + 'listener "unix" { address = "@/second" mode = "0600" }')
-    agent.prefix += ["systemd-socket-activate", "-l", f"{agent.dir}/agent.sock", "-l", f"{agent.dir}/second"]
+    agent.prefix += socket_activation(f"{agent.dir}/agent.sock", f"{agent.dir}/second")
     agent.launch().wait_log("second as 4")
     for _ in range(2):
         with new_socket(AF_UNIX) as client:
@@ -80,7 +80,7 @@ def test_closed_listener_disconnects_the_clients_of_its_socket_unit(agent):
     ("", False), (f'socket_group = "{os.getegid()}"', False), (f'socket_group = "{os.getegid() + 1}"', True)])
 def test_group_that_the_socket_unit_overrides_causes_a_warning(agent, key, is_overridden):
     agent.configure(TEMPLATE + PROXY + SOCKET.replace("}", key + " }"))
-    agent.prefix += ["systemd-socket-activate", "-l", f"{agent.dir}/agent.sock"]
+    agent.prefix += socket_activation(f"{agent.dir}/agent.sock")
     agent.launch().wait_log("agent.sock as 3")
     assert status_of(agent, KV) == 200
     assert ("SocketGroup= in the .socket unit takes precedence" in agent.log()) == is_overridden
