@@ -17,25 +17,9 @@ class Failure:
     reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
 
 
-EXPECTED: dict[str, Failure] = {
-    "test_aws_login.py::test_wrong_signature_is_refused_and_the_quoted_token_is_not_logged":
-        Failure("assert 'SignatureDoesNotMatch</Code>", "A credential that an error quotes becomes `<hidden>`"),
-} | {
-    f"test_command_lines.py::test_a_wrong_command_line_is_named[leasekeeper {line}]":
-        Failure(error, "A usage error names its mistake and the help that applies")
-    for line, error in {
-        "get": "get requires the name of a secret",
-        "get db user password": "unexpected argument password",
-        "watch": "watch requires the name of a secret",
-        "rotate -now": "unknown option -now",
-        "reload db": "unexpected argument db",
-        "health db": "unexpected argument db",
-        "explain -user": "-user requires a value",
-        "explain -user root -pid 1": "-user cannot be combined with -pid",
-    }.items()
-}
-# This command line is now valid and names no socket, so the test would contact any agent that runs on the host.
-NOT_RUN = {"test_command_lines.py::test_a_wrong_command_line_is_named[leasekeeper status db]"}
+EXPECTED: dict[str, Failure] = {}
+# Tests that must not run at all, such as one whose command line would now contact any agent on the host.
+NOT_RUN: set[str] = set()
 
 
 def name_of(test):
