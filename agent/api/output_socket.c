@@ -153,11 +153,17 @@ static void socket_troubles(void *self, struct health *h)
                         o->listeners[i].kind->troubles(o->listeners[i].self, h);
 }
 
+static void socket_unfinished(void *self, json_t *list)
+{
+        socket_watch_unfinished(((const struct output_socket *)self)->watch, list);
+}
+
 const struct output_kind output_socket = {
         .part = &listener_part,
         .start = socket_start,
         .reconfigure = socket_reconfigure,
         .troubles = socket_troubles,
+        .unfinished = socket_unfinished,
         .on_new_state_dir = socket_on_new_state_dir,
         .stop = socket_stop,
 };

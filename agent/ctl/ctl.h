@@ -55,6 +55,10 @@ int ctl_write_lines(const char *text, size_t len); /* the same; control characte
 /* --- ctl_read.c --- */
 char *ctl_field_names(const struct json_text *data); /* new: "password, username" */
 
+/* --- ctl_rotate.c --- */
+json_t *ctl_reply_json(const struct ctl_reply *r); /* new; NULL if the body is not JSON */
+void ctl_pause(uint64_t took_usec);                /* between two requests for the status */
+
 /* --- ctl_find.c --- */
 /* Return: new: the default socket, or else the operators' socket of the only agent; NULL after printing why there is none. */
 char *ctl_find_agent(void);
@@ -92,6 +96,7 @@ int ctl_health(const char *socket, bool is_strict);
 int ctl_reload(const char *socket);
 int ctl_relogin(const char *socket, bool is_forced);
 int ctl_rotate(const char *socket, const char *name, bool wait); /* name NULL: all */
+int ctl_wait(const char *socket, const char *timeout, bool is_strict, char *const *names); /* timeout may be NULL */
 int ctl_status(const char *socket, bool as_json, char *const *names); /* names: NULL-terminated; NULL: all */
 int ctl_explain(const char *socket, const char *user, const char *pid, const char *name); /* each may be NULL; not both user and pid */
 int ctl_exec(const char *socket, char *const *args); /* what follows the word exec, NULL-terminated */

@@ -44,6 +44,11 @@ static int run_reload(const struct ctl_arguments *c)
         return ctl_reload(c->socket);
 }
 
+static int run_wait(const struct ctl_arguments *c)
+{
+        return ctl_wait(c->socket, c->options[OPTION_TIMEOUT], c->options[OPTION_STRICT], c->operands);
+}
+
 static int run_relogin(const struct ctl_arguments *c)
 {
         return ctl_relogin(c->socket, c->options[OPTION_FORCE]);
@@ -124,6 +129,13 @@ const struct ctl_command ctl_commands[] = {
          "Log in to Vault again, so that a role's new policies take effect",
          "For operators. If the login fails, the agent keeps its token.", "relogin",
          OPTIONS({"force", NULL, OPTION_FORCE, "skip the wait after a refused login, at the risk of a lockout"})},
+        {"wait", " [-strict] [-timeout DURATION] [NAME...]", run_wait, COMMAND_OPERATES, 0, SIZE_MAX,
+         "Wait until every change is issued, written and in use",
+         "For operators. NAME may also be a Vault path or a destination. After the timeout, it prints what is "
+         "unfinished, and exits with 1.",
+         "wait -strict db",
+         OPTIONS({"strict", NULL, OPTION_STRICT, "also wait for jobs, and until each replaced lease is revoked"},
+                 {"timeout", "DURATION", OPTION_TIMEOUT, "how long to wait; the default is 1m, and 0 checks once"})},
         {"help", " [COMMAND]", run_help, COMMAND_LOCAL, 0, 1, "Show a command's options and an example",
          "The manual is leasekeeper(1).", "help exec", NULL},
         {"version", "", run_version, COMMAND_LOCAL, 0, 0, "Print the version of this program",

@@ -34,4 +34,7 @@ bool health_is_empty(const struct health *h);
 json_t *health_reasons(struct health *h); /* new: a list of lines; h is as at first then */
 void health_done(struct health *h);
 
+/* Appends an entry of the status' list `unfinished`. secret is NULL for the whole agent. is_old: only a replaced version remains. */
+void unfinished_add(json_t *list, const char *secret, bool is_old, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
+
 #endif

@@ -1,0 +1,183 @@
+/* agent/ctl/ctl_wait.c: the command wait, which polls the status until its list `unfinished` has nothing that counts. */
+#include "agent/ctl/ctl.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+#include "common/buf.h"
+#include "common/clock.h"
+#include "common/mem.h"
+#include "common/parse.h"
+
+#define LINES_MAX 20
+
+struct wait { /* Each JSON object is a set of its keys. */
+        const char *socket;
+        char *const *names;
+        bool is_strict;
+        json_t *found;    /* the names that have selected a secret */
+        json_t *selected; /* the secrets that count; NULL: all */
+        bool is_retiring; /* Every change has been in use, so only the older versions of `selected` remain. */
+};
+
+static void add_names(json_t *set, const json_t *secrets)
+{
+        for (size_t i = 0; i < json_array_size(secrets); i++)
+                json_object_set_new(set, json_str(json_array_get(secrets, i), "name"), json_true());
+}
+
+/* It is repeated at each poll, because a template can move to other secrets. Return: a name that selects nothing, or NULL. */
+static const char *select_secrets(struct wait *w, const json_t *status)
+{
+        cleanup_json json_t *known = json_object();
+        const char *unknown = NULL;
+
+        add_names(known, json_object_get(status, "secrets"));
+        add_names(known, json_object_get(status, "leaving_secrets"));
+        for (char *const *name = w->names; *name; name++) {
+                cleanup_buf struct buf path = BUF_INIT;
+                cleanup_json json_t *body = NULL;
+                struct ctl_reply r = {0};
+
+                buf_str(&path, "/agent/v1/explain/");
+                buf_percent(&path, *name, "");
+                if (json_object_get(known, *name))
+                        json_object_set_new(w->selected, *name, json_true());
+                else if (ctl_call(w->socket, "GET", buf_text(&path), &r) == 0 && r.status == 200)
+                        body = ctl_reply_json(&r);
+                ctl_reply_done(&r);
+                add_names(w->selected, json_object_get(body, "secrets"));
+                if (body || json_object_get(known, *name))
+                        json_object_set_new(w->found, *name, json_true());
+                if (!json_object_get(w->found, *name))
+                        unknown = *name;
+        }
+        return unknown;
+}
+
+/*
+ * Adds the texts of the entries that count to `left`. With many leases, some scheduled replacement is always in its grace
+ * period, so -strict follows only the secrets that had an older version when every change was first in use.
+ */
+static void collect(struct wait *w, const json_t *list, json_t *left)
+{
+        cleanup_json json_t *listed = json_object();
+        bool is_in_use = true;
+        json_t *entry;
+        size_t i;
+
+        json_array_foreach (list, i, entry) {
+                const char *secret = json_str(entry, "secret"), *text = json_str(entry, "text");
+                bool is_old = json_flag(entry, "old");
+
+                if ((secret && w->selected && !json_object_get(w->selected, secret)) || (is_old && !w->is_strict))
+                        continue;
+                json_object_set_new(left, text ? text : "?", json_true());
+                json_object_set_new(listed, secret, json_true());
+                is_in_use = is_in_use && is_old;
+        }
+        w->is_retiring = w->is_retiring || (is_in_use && json_object_size(left) > 0);
+        if (w->is_retiring) {
+                json_decref(w->selected);
+                w->selected = json_incref(listed);
+        }
+}
+
+static bool is_busy(const json_t *list)
+{
+        for (size_t i = 0; i < json_array_size(list); i++)
+                if (!json_flag(json_array_get(list, i), "old"))
+                        return true;
+        return false;
+}
+
+/* Return: CTL_DONE, or CTL_FAILED if waiting cannot help. */
+static int evaluate(struct wait *w, const struct ctl_reply *r, json_t *left)
+{
+        cleanup_json json_t *status = r->status == 200 ? ctl_reply_json(r) : NULL;
+        const json_t *list = json_object_get(status, "unfinished");
+        cleanup_free char *complaint = NULL;
+        const char *unknown;
+
+        if (!status)
+                return ctl_refused(r);
+        if (!list)
+                return ctl_fail("this agent cannot report what is unfinished; upgrade or restart it");
+        unknown = w->is_retiring ? NULL : select_secrets(w, status);
+        if (!unknown) {
+                collect(w, list, left);
+                return CTL_DONE;
+        }
+        complaint = mem_printf("%s: no such secret, Vault path or destination", unknown);
+        json_object_set_new_nocheck(left, complaint, json_true());
+        return is_busy(list) ? CTL_DONE : ctl_fail("%s", complaint); /* A template may still ask for it. */
+}
+
+/* Prints the lines that are not in `shown` yet, and adds them to it. */
+static void print_new(json_t *left, json_t *shown, const char *prefix)
+{
+        const char *text;
+        json_t *unused;
+
+        json_object_foreach (left, text, unused) {
+                if (json_object_size(shown) == LINES_MAX || json_object_get(shown, text))
+                        continue;
+                json_object_set_new_nocheck(shown, text, json_true());
+                ctl_note("%s%s", prefix, text);
+        }
+}
+
+static int time_out(json_t *left, const char *timeout)
+{
+        cleanup_json json_t *shown = json_object();
+
+        ctl_note("unfinished after %s:", timeout);
+        print_new(left, shown, "  ");
+        if (json_object_size(left) > LINES_MAX)
+                ctl_note("  and %zu more", json_object_size(left) - LINES_MAX);
+        return CTL_FAILED;
+}
+
+/* It evaluates the present state, not one request, so it also follows a signal, a restart or an earlier failed attempt. */
+static int poll_status(struct wait *w, uint64_t limit_usec, const char *timeout)
+{
+        cleanup_json json_t *shown = json_object();
+
+        for (uint64_t start = clock_monotonic_usec();;) {
+                uint64_t began = clock_monotonic_usec();
+                cleanup_json json_t *left = json_object();
+                struct ctl_reply r = {0};
+                int err = ctl_call(w->socket, "GET", "/agent/v1/status", &r);
+                int code = err < 0 ? CTL_DONE : evaluate(w, &r, left);
+                bool is_late = clock_monotonic_usec() - start >= limit_usec;
+
+                ctl_reply_done(&r);
+                if (err == -EACCES || (err < 0 && is_late))
+                        return ctl_unreachable(w->socket, err);
+                if (err < 0)
+                        json_object_set_new(left, "the agent does not respond", json_true());
+                if (code != CTL_DONE || json_object_size(left) == 0)
+                        return code;
+                if (is_late)
+                        return time_out(left, timeout);
+                if (began - start >= USEC_PER_SEC && isatty(STDERR_FILENO))
+                        print_new(left, shown, "waiting: ");
+                ctl_pause(clock_monotonic_usec() - began);
+        }
+}
+
+int ctl_wait(const char *socket, const char *timeout, bool is_strict, char *const *names)
+{
+        cleanup_json json_t *found = json_object();
+        struct wait w = {.socket = socket, .names = names, .is_strict = is_strict, .found = found};
+        uint64_t limit_usec;
+        int code;
+
+        timeout = timeout ? timeout : "1m";
+        if (parse_duration(timeout, &limit_usec) < 0)
+                return ctl_misuse("wait", "-timeout requires a duration, such as 2m");
+        w.selected = *names ? json_object() : NULL;
+        code = poll_status(&w, limit_usec, timeout);
+        json_decref(w.selected);
+        return code;
+}
