@@ -76,6 +76,8 @@ static void socket_stop(void *self)
 
         store_unsubscribe(o->ctx.store, on_change, o);
         socket_watch_end(o->watch);
+        if (store_nth(o->ctx.store, 0)) /* A revoking stop has removed every secret, and must leave the state empty. */
+                socket_cut_off_save(o->cut_off);
         http_server_free(o->server);
         http_server_free(o->metrics_server);
         for (size_t i = 0; i < o->listeners_len; i++)
@@ -83,6 +85,7 @@ static void socket_stop(void *self)
                         o->listeners[i].kind->close(o->listeners[i].self);
         mem_free(o->listeners);
         socket_watch_free(o->watch);
+        socket_cut_off_free(o->cut_off);
         socket_metrics_free(o->metrics);
         socket_audit_free(o->audit);
         mem_free(o);
@@ -96,7 +99,8 @@ static int socket_start(const struct output_context *ctx, void **ret_self)
 
         o->ctx = *ctx;
         o->audit = socket_audit_new(ctx);
-        o->watch = socket_watch_new(ctx, o->audit);
+        o->cut_off = socket_cut_off_new(ctx->targets);
+        o->watch = socket_watch_new(ctx, o->audit, o->cut_off);
         TAILQ_INIT(&o->reports);
         o->metrics = socket_metrics_new(ctx);
         store_subscribe(ctx->store, on_change, o);
@@ -127,6 +131,8 @@ static void socket_reconfigure(void *self, const struct config *config)
         struct output_socket *o = self;
 
         o->ctx.config = config;
+        socket_watch_resume(o->watch);
+        socket_cut_off_save(o->cut_off);
         for (size_t i = 0; i < o->listeners_len; i++)
                 if (o->listeners[i].kind->reconfigure)
                         o->listeners[i].kind->reconfigure(o->listeners[i].self);
@@ -136,6 +142,7 @@ static void socket_on_new_state_dir(void *self)
 {
         const struct output_socket *o = self;
 
+        socket_cut_off_forget_saved(o->cut_off);
         for (size_t i = 0; i < o->listeners_len; i++)
                 if (o->listeners[i].kind == &for_operators && o->listeners[i].self)
                         operator_socket_reopen(o->listeners[i].self);
@@ -148,6 +155,7 @@ static void socket_troubles(void *self, struct health *h)
 
         if (o->started_degraded && all->len > o->open_len)
                 health_of_agent(h, "listener", "still closed", "a reload cannot open it; restart the agent");
+        socket_cut_off_troubles(o->cut_off, h);
         for (size_t i = 0; i < o->listeners_len; i++)
                 if (o->listeners[i].kind->troubles)
                         o->listeners[i].kind->troubles(o->listeners[i].self, h);
@@ -155,7 +163,10 @@ static void socket_troubles(void *self, struct health *h)
 
 static void socket_unfinished(void *self, json_t *list)
 {
-        socket_watch_unfinished(((const struct output_socket *)self)->watch, list);
+        cleanup_json json_t *lines = socket_cut_off_lines(((struct output_socket *)self)->cut_off);
+
+        for (size_t i = 0; i < json_array_size(lines); i++)
+                unfinished_add(list, NULL, false, "%s", json_string_value(json_array_get(lines, i)));
 }
 
 const struct output_kind output_socket = {

@@ -9,8 +9,11 @@
 
 #include <cmocka.h>
 
+#include "agent/output/output.h"
+#include "agent/store/health.h"
 #include "common/clock.h"
 #include "common/mem.h"
+#include "tests/unit/support/support_clock.h"
 #include "tests/unit/support/support_socket.h"
 
 #define DB_DATA "{\"password\":\"p-1\",\"username\":\"v-notes-1\"}"
@@ -212,6 +215,72 @@ static void a_removed_secret_is_lost(void **state)
         client_receive(w, fd, &in, "id: info:8\n");
         store_remove(w->store, info); /* nothing is left to watch */
         client_receive(w, fd, &in, "\r\n0\r\n\r\n");
+        close(fd);
+        buf_done(&in);
+}
+
+static size_t cut_off_count(struct world *w)
+{
+        struct health h = {.tells_all = true};
+        cleanup_json json_t *reasons = NULL;
+
+        output_socket.troubles(w->output, &h);
+        reasons = health_reasons(&h);
+        return json_array_size(reasons);
+}
+
+static void assert_refused(struct world *w, const char *target)
+{
+        cleanup_free char *answer = client_get(w, target);
+
+        assert_int_equal(answer_status(answer), 403);
+}
+
+static void an_open_stream_is_cut_off_until_its_secret_returns(void **state)
+{
+        struct world *w = *state;
+        struct store_secret *db = world_add(w, "db", "database/creds/notes", getuid());
+        struct buf in = BUF_INIT;
+        int fd;
+
+        world_add(w, "info", "kv/notes", getuid());
+        fd = open_stream(w, "name=db&name=info&consumer=app");
+        client_receive(w, fd, &in, "\"name\":\"info\"");
+        store_remove(w->store, db);
+        stepped_skip(3600 * USEC_PER_SEC);
+        assert_int_equal(cut_off_count(w), 1);
+        world_add(w, "db", "database/creds/notes", getuid());
+        world_publish(w, "db", DB_DATA, 60);
+        output_socket.reconfigure(w->output, &w->config);
+        client_receive(w, fd, &in, "id: db:7\n");
+        assert_int_equal(cut_off_count(w), 0);
+        close(fd);
+        buf_done(&in);
+}
+
+static void only_a_former_watcher_that_keeps_asking_is_cut_off(void **state)
+{
+        struct world *w = *state;
+        struct store_secret *db = world_add(w, "db", "database/creds/notes", getuid());
+        struct store_secret *info = world_add(w, "info", "kv/notes", getuid());
+        struct buf in = BUF_INIT;
+        int fd = open_stream(w, "name=db&name=info&consumer=app");
+
+        client_receive(w, fd, &in, "\"name\":\"info\"");
+        store_remove(w->store, db);
+        store_remove(w->store, info);
+        assert_int_equal(cut_off_count(w), 2);
+        stepped_skip(11 * USEC_PER_SEC);
+        assert_refused(w, "/agent/v1/watch?name=db");
+        assert_refused(w, "/agent/v1/watch?name=db&consumer=other");
+        assert_refused(w, "/agent/v1/watch?name=tls&consumer=app");
+        assert_int_equal(cut_off_count(w), 0);
+        assert_refused(w, "/agent/v1/watch?name=db&name=info&consumer=app");
+        assert_int_equal(cut_off_count(w), 2);
+        stepped_skip(611 * USEC_PER_SEC);
+        assert_int_equal(cut_off_count(w), 0);
+        assert_refused(w, "/agent/v1/watch?name=db&consumer=app");
+        assert_int_equal(cut_off_count(w), 0);
         close(fd);
         buf_done(&in);
 }
@@ -468,6 +537,8 @@ int main(void)
                 T(one_forbidden_name_refuses_the_stream),
                 T(rights_taken_away_close_the_stream),
                 T(a_removed_secret_is_lost),
+                T(an_open_stream_is_cut_off_until_its_secret_returns),
+                T(only_a_former_watcher_that_keeps_asking_is_cut_off),
                 T(slow_reader),
                 T(many_first_versions_go_out_as_fast_as_they_are_read),
                 T(a_right_taken_before_its_turn_closes_the_stream),

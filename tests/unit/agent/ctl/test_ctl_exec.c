@@ -1282,7 +1282,8 @@ static void stop_before_a_rotation(struct world *w, int signo, const char *outpu
         rotate_db(w);
         expire_timer(w);
         wait_for_note(w, &r, "not restarting it");
-        assert_no_timer(w);
+        for (uint64_t end = give_up_time(); w->rejected < 3; expire_timer(w)) /* It is reported, and not killed. */
+                assert_false(has_given_up(end));
         assert_false(is_held(w, old));
         finish_drains(w, &r, output);
 }
