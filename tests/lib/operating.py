@@ -1,4 +1,4 @@
-"""Reads the answers of docs/OPERATING.md, and runs their commands on a stand."""
+"""Reads the answers of docs/OPERATING.md, LEAKS.md and MYSQL.md, and runs their commands on a stand."""
 
 import contextlib
 import os
@@ -14,17 +14,19 @@ from programs import bao_program
 from servers import TOP, Process
 
 PAGE = "docs/OPERATING.md"
+PAGES = (PAGE, "docs/LEAKS.md", "docs/MYSQL.md")
 
 
 def answers():
     """Return the text of each answer by its heading."""
-    return dict(re.findall(r"^### (.*?)\n(.*?)(?=^##+ |^<a id|\Z)", pathlib.Path(TOP, PAGE).read_text(), re.M | re.S))
+    text = "".join(pathlib.Path(TOP, page).read_text().replace("# ", "## ", 1) for page in PAGES)
+    return dict(re.findall(r"^### (.*?)\n(.*?)(?=^##+ |^<a id|\Z)", text, re.M | re.S))
 
 
 def code(heading, beginning):
     """Return the one code block or inline command with this beginning, from the one answer whose heading contains `heading`."""
     found = [text for title, text in answers().items() if heading in title]
-    assert len(found) == 1, f"{len(found)} headings of {PAGE} contain {heading!r}"
+    assert len(found) == 1, f"{len(found)} headings of {PAGES} contain {heading!r}"
     return code_in(found[0], beginning)
 
 

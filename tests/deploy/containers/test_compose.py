@@ -276,7 +276,7 @@ def test_the_readme_adds_a_note_and_shows_and_revokes_its_user(stack, tmp_path):
 
 
 def test_the_steps_after_a_compromise_drop_every_user(stack, tmp_path):
-    section = read_page("docs/SECURITY.md").partition("## After a compromise")[2].partition("\n## ")[0]
+    section = read_page("docs/LEAKS.md").partition("## After a compromise")[2].partition("\n## ")[0]
     remove, revoke, list_users = re.findall(r"^ +((?:docker compose|make) .*)$", section, re.M)
     assert stack.users()
     try:

@@ -1,4 +1,4 @@
-"""The steps of "After a compromise" in docs/SECURITY.md, under systemd."""
+"""The steps of "After a compromise" in docs/LEAKS.md, under systemd."""
 
 import os
 import re
@@ -7,7 +7,7 @@ from box import install_on_host, run
 from compose_stack import read_page
 from programs import bao_program
 
-SECTION = read_page("docs/SECURITY.md").partition("## After a compromise")[2].partition("\n## ")[0]
+SECTION = read_page("docs/LEAKS.md").partition("## After a compromise")[2].partition("\n## ")[0]
 UNITS = "leasekeeperd.service notesd.service"
 
 
