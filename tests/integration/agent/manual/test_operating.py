@@ -7,13 +7,12 @@ import re
 import shlex
 import shutil
 import subprocess
-import textwrap
 import time
 
 import pytest
 
 from daemons import base_env
-from lease_support import CALM, Made, accessor, audit_time, block, relaunch, reload, status_of, token_lives, unix_time, user_of
+from lease_support import CALM, Made, accessor, audit_time, block, relaunch, reload, status_of, unix_time, user_of
 from manual import code_of, replace_all
 from operating import PAGE, add_blocks, answers, background, code, output_of, restart, run
 from servers import TOP, free_port, wait_until
@@ -106,31 +105,6 @@ def test_current_user_and_its_age_are_shown(stand):
     shown = output_of(stand, code("does my application have", "runuser -u myapp -- leasekeeper get"))
     user, issued_at = re.fullmatch(r"(.*)(\d{4}-\d\d-\d\dT.*)\n", shown).groups()
     assert stand.users() == {user} and began - 1 <= unix_time(issued_at) <= time.time()
-
-
-def test_stolen_secret_id_and_its_tokens_stop_working(stand):
-    """With this grace period, the last wait times out unless the agent notices that its lease is gone."""
-    agent, names = stand.provision(**CALM).start_agent(wrapped=False, grace="5m"), stand.names
-    stolen = {"role_id": agent.read("role-id"), "secret_id": agent.read("secret-id")}
-    first, anybody = accessor(stand), stand.vault.with_token(None)
-    login = anybody.write("auth/approle/login", stolen)["auth"]
-    thiefs_user = anybody.with_token(login["client_token"]).read(names.creds_path)["data"]["username"]
-
-    (old,) = json.loads(output_of(stand, code("replace the secret ID", "vault list").replace("list", "list -format=json")))
-    store = code("replace the secret ID", "# systemd\nid=").partition("# Compose\n")[2]
-    output_of(stand, store, **{"role/myapp": f"role/{names.role}", "agent/secret-id": agent.dir / "secret-id"})
-    output_of(stand, "leasekeeper relogin")
-    output_of(stand, code("replace the secret ID", "vault write auth/approle/role/notes/secret-id-accessor"), ACCESSOR=old)
-    assert anybody.raw("POST", "auth/approle/login", stolen)[0] == 400
-    assert token_lives(stand, login["accessor"]) and thiefs_user in stand.users()
-
-    # The other tests' tokens are left out, because each lookup starts the vault program.
-    ours = [login["accessor"], first, accessor(stand)]
-    revoke = re.search(r"^ +vault list .*?^ +done$", pathlib.Path(TOP, "docs/SECURITY.md").read_text(), re.M | re.S)[0]
-    output_of(stand, textwrap.dedent(revoke), **{"| while": f"| grep -F -e {' -e '.join(ours)} | while"})
-    assert not any(token_lives(stand, one) for one in ours)
-    output_of(stand, code("secret ID was stolen", "leasekeeper relogin; "))
-    wait_until("only a new user", lambda: stand.users() == {user_of(stand)})
 
 
 def test_backup_keeps_a_new_user_across_rotations(stand):

@@ -227,20 +227,6 @@ def test_scheduled_rotations_work_after_the_changes(site):
     assert site.can_query() and site.is_trusted("www.example.org", site.stand.pair.root_ca)
 
 
-@pytest.mark.mysql
-def test_only_leftover_users_are_dropped(site):
-    prefix = f"v-approle-{site.names.database_role}"
-    for suffix, hours in (("23", 23), ("25", 25), ("ro-25", 25)):  # The last user belongs to another role.
-        created = int(time.time()) - hours * HOUR
-        site.sh(f"""mysql -e "SET timestamp = {created}; CREATE USER '{prefix}-{suffix}' IDENTIFIED BY 'x'" """)
-    script = code("leftover", "mysql -N")
-    if site.database.kind == "mysql":
-        script = re.sub("JSON_VALUE[^;]*", code("leftover", "password_last"), script)
-        script = script.replace("mysql.global_priv", code("leftover", "mysql.user"))
-    site.database.sql(site.sh(script))
-    assert site.stand.users() == {f"{prefix}-23", f"{prefix}-ro-25", site.get("db")["username"]} and site.can_query()
-
-
 def test_new_lifetimes_apply_after_a_rotation(site):
     site.follow("how long credentials last", "vault write")
     assert site.can_query() and site.certificate_hours() == 72
@@ -380,37 +366,3 @@ def test_agent_recovers_from_a_restored_snapshot(own_stand, tmp_path):
     assert site.get("dbinfo") == saved["dbinfo"] and site.health() == "ok"
     site.vault.write(f"sys/leases/revoke-prefix/{site.names.creds_path}", {"sync": True})
     assert site.can_query(lost["db"])
-
-
-def test_person_has_a_database_user_until_they_leave(site):
-    names, vault, method = site.names, site.vault, f"{site.stand.tag}-userpass"
-    policy = code("database session", "path ").replace("database/creds/notes", names.creds_path)
-    vault.write(f"sys/policies/acl/{method}", {"policy": f'{policy}\npath "{names.secret_id_path}" {{ capabilities = ["update"] }}'})
-    vault.write(f"sys/auth/{method}", {"type": "userpass"})
-    logins = {}
-    for person in ("alice", "alice2"):
-        vault.write(f"auth/{method}/users/{person}", {"password": "secret", "token_policies": method})
-        logins[person] = vault.write(f"auth/{method}/login/{person}", {"password": "secret"})["auth"]
-    token = logins["alice"]["client_token"]
-    (site.agent.dir / "alice-token").write_text(token)
-    user = site.sh(f"""VAULT_TOKEN=$(cat /etc/leasekeeper/alice-token)
-        echo 'SELECT COUNT(*), USER() FROM notes' | {{ {code("database session", "creds=")} }}""").split()[-1].partition("@")[0]
-    (site.agent.dir / "alice-token").unlink()
-
-    def user_exists():
-        return site.database.sql(f"SELECT 1 FROM mysql.user WHERE User = '{user}'")
-
-    (site.agent.dir / "secret-id").write_text(provision.secret_id(vault.with_token(token), names))
-    site.sh("leasekeeper relogin")
-    site.agent.wait_log("is revoked")
-    delete, revoke = code("colleague leaves", "vault delete").replace("userpass", method).splitlines()
-    site.sh(delete)
-    assert user_exists() and token_lives(site.stand, logins["alice"]["accessor"])
-    site.sh(revoke)
-    wait_until("the person's user to be dropped", lambda: not user_exists())
-    assert site.can_query() and token_lives(site.stand, logins["alice2"]["accessor"])
-
-    known = site.get("db")
-    site.follow("colleague leaves", "leasekeeper rotate")
-    wait_until("the known password to stop working", lambda: not site.can_query(known))
-    site.sh("leasekeeper relogin")

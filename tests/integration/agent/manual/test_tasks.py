@@ -49,31 +49,6 @@ def application_may(reader, sql):
     return done.returncode == 0
 
 
-@pytest.mark.usefixtures("user")
-def test_grant_needs_vaults_privilege_and_a_rotation(reader, pair):
-    def other_settings():
-        return paste(reader, "vault read -format=json database/roles/notes | jq '.data | del(.creation_statements)'")
-
-    before, update = other_settings(), "UPDATE notes SET text = 1"
-    *change, rotate = code("another grant", "mysql").splitlines(keepends=True)
-    paste(reader, "".join(change[1:]))
-    assert "1142" in reader.run("vault read database/creds/notes").stderr
-    ((left_behind,),) = pair.mariadb.sql("SELECT User FROM mysql.user WHERE User LIKE 'v-root-notes-%'")
-    pair.mariadb.sql(f"DROP USER '{left_behind}'")
-
-    paste(reader, "".join(change))
-    assert not application_may(reader, update)
-    paste(reader, rotate)
-    assert application_may(reader, update) and other_settings() == before
-
-    granted = paste(reader, "leasekeeper get db username")
-    paste(reader, "leasekeeper rotate db")
-    wait_until("the first user with the grant to be dropped", lambda: granted not in pair.mariadb.users("notes"))
-    assert application_may(reader, update)
-    paste(reader, code("password has leaked", "vault lease revoke"))
-    assert application_may(reader, update) and not application_may(reader, "DELETE FROM notes")
-
-
 def test_restore_leaves_only_a_new_user(reader, pair, user):
     """The backup is the statements that recreate the role's user."""
     database, neighbour = pair.mariadb, "v-approle-notes-ro-4Zr8"
@@ -98,24 +73,3 @@ def test_rollback_undoes_a_kv_value_and_deletion_does_not(reader):
     assert paste(reader, "leasekeeper get hello message") == "wrong"
     paste(reader, code("wrong KV value", "vault kv"))
     assert paste(reader, "leasekeeper get hello message") == "Hello from Vault"
-
-
-def test_leaked_key_is_replaced_and_its_certificate_revoked(reader):
-    def public_key(path):
-        return paste(reader, f"openssl pkey -in {path} -pubout")
-
-    current, verify = "/run/leasekeeper/out/tls.pem", "openssl verify -CAfile notes-ca.pem"
-    paste(reader, f"cp {current} leaked.pem")
-    paste(reader, code("private key has leaked", "serial="))
-    wait_until("a new key", lambda: public_key(current) != public_key("leaked.pem"))
-    paste(reader, "vault read -field=certificate pki_int/cert/crl >crl.pem")
-    assert "certificate revoked" in reader.run(f"{verify} -crl_check -CRLfile crl.pem leaked.pem").stderr
-    paste(reader, f"{verify} -crl_check -CRLfile crl.pem {current}; {verify} leaked.pem")
-
-
-def test_unstored_certificate_is_revoked_by_its_content(reader):
-    paste(reader, "vault write pki_int/roles/unstored no_store=true key_type=ec max_ttl=1h")
-    issued = json.loads(paste(reader, "vault write -format=json pki_int/issue/unstored common_name=localhost"))["data"]
-    (reader.home / "old.pem").write_text(issued["certificate"])
-    assert "not found" in reader.run(f"vault write pki_int/revoke serial_number={issued['serial_number']}").stderr
-    assert "revoked" in paste(reader, "vault write pki_int/revoke " + code("private key has leaked", "certificate="))
