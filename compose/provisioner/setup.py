@@ -6,6 +6,7 @@ setup.py revoke   revokes all leases of database/creds/notes, with the operator'
 """
 
 import contextlib
+import http.client
 import os
 import subprocess
 import sys
@@ -22,6 +23,7 @@ ROOT_TOKEN = os.path.join(HERE, "root-token")
 OPERATOR_TOKEN = os.path.join(HERE, "operator-token")
 DONE = os.path.join(HERE, "done")
 OPERATOR_YEARS = 10
+WAIT_SECONDS = 60
 REVOKE_PATH = "sys/leases/revoke-prefix/database/creds/notes"
 
 
@@ -52,10 +54,22 @@ def write(path, text, mode=0o600):
     os.replace(new, path)
 
 
+def wait_for(vault: provision.Vault, path: str) -> dict:
+    """Read a path as soon as Vault serves it. `docker compose restart` starts us without waiting for Vault's health check."""
+    deadline = time.monotonic() + WAIT_SECONDS
+    while True:
+        try:
+            return vault.read(path)
+        except (OSError, http.client.HTTPException, provision.VaultError) as e:
+            if time.monotonic() > deadline:
+                raise Failed(f"Vault is not ready after {WAIT_SECONDS} s ({e}); see its log: make logs") from None
+        time.sleep(0.2)
+
+
 def connect():
     """Return: the API without a token, initialised and active. The root token lies in its file afterwards."""
     vault = provision.Vault(ADDRESS, CA_FILE)
-    if not vault.read("sys/init")["initialized"]:
+    if not wait_for(vault, "sys/init")["initialized"]:
         for stale in (DONE, OPERATOR_TOKEN, ROOT_TOKEN):
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(stale)
@@ -63,11 +77,7 @@ def connect():
         keys = vault.write("sys/init", {"recovery_shares": 1, "recovery_threshold": 1})
         write(ROOT_TOKEN, keys["root_token"])
         say("Vault is initialised")
-    deadline = time.monotonic() + 60
-    while vault.raw("GET", "sys/health")[0] != 200:
-        if time.monotonic() > deadline:
-            raise Failed("Vault stays sealed; its own log says why: make logs")
-        time.sleep(0.2)
+    wait_for(vault, "sys/health")  # It fails while Vault is sealed.
     return vault
 
 
