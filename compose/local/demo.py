@@ -13,7 +13,6 @@ import glob
 import http.client
 import json
 import os
-import re
 import shutil
 import signal
 import socket
@@ -28,6 +27,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from servers import TOP, Failed, OpenBao, Scratch, new_database, tmpfs_folders, write_private  # noqa: E402
 from daemons import App, ask, bin_dir, notes_agent, policy_of, schema  # noqa: E402
 from programs import is_mysql, is_vault  # noqa: E402
+from query_log import for_terminal  # noqa: E402
 import provision  # noqa: E402
 
 NAME = "leasekeeper-demo"
@@ -71,6 +71,13 @@ def hosts():
     return found
 
 
+def check_no_demo_has(port: int) -> None:
+    for record in own_demos():
+        if port in record.get("ports", []):
+            raise Failed(f"a demo is already running at http://localhost:{record['ports'][0]} (PID {record['pid']}); "
+                         "stop it with Ctrl-C, or start another: make demo DEMO_PORT=... DEMO_TLS_PORT=...")
+
+
 def check_port(port, variable):
     for host in hosts():
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
@@ -79,6 +86,7 @@ def check_port(port, variable):
             try:
                 s.bind((host.strip("[]"), port))
             except OSError as e:
+                check_no_demo_has(port)
                 raise Failed(f"port {port} on {host} is unavailable ({e.strerror}); "
                              f"use another: make demo {variable}=...") from None
 
@@ -127,7 +135,7 @@ class Demo:
         """By this the other commands find us."""
         write_private(os.path.join(self.scratch.top, "demo.json"), json.dumps({
             "pid": os.getpid(), "clone": os.path.realpath(TOP), "agent_socket": self.agent.socket, "agent_pid": self.agent.process.pid,
-            "database_kind": self.mariadb.kind, "client_program": self.mariadb.client_program,
+            "ports": [self.port, self.tls_port], "database_kind": self.mariadb.kind, "client_program": self.mariadb.client_program,
             "client_config": self.mariadb.client_config, "general_log": self.mariadb.general_log,
             "bao_address": self.bao.address, "bao_ca": self.bao.ca_file,
             "root_token": os.path.join(self.bao.keys, "root-token"), "creds_path": self.names.creds_path}))
@@ -211,12 +219,17 @@ class Watcher:
             name, version = secret["name"], secret["version"]
             known = self.versions.get(name)
             self.versions[name] = version
-            if known is not None and known != version:
+            if known is None or known == version:
+                continue
+            if version == 0:  # The agent has no valid version.
+                event = "the database user was revoked or has expired" if name == "db" else "no valid version"
+                event += "; waiting for a new one"
+            else:
                 self.rotations += 1
-                users = ""
+                event = f"version {version}"
                 if name == "db":
-                    users = "; database users now: " + ", ".join(sorted(self.demo.mariadb.users()))
-                say(f"{time.strftime('%H:%M:%S')}  {name}: version {version}{users}")
+                    event += "; database users now: " + (", ".join(sorted(self.demo.mariadb.users())) or "none")
+            say(f"{time.strftime('%H:%M:%S')}  {name}: {event}")
 
     def verify(self):
         """All that was confirmed must stand in the table once."""
@@ -292,8 +305,8 @@ def check_other_users_demos() -> None:
                                  f"repeat the command with {sudo}, or start your own: make demo, or make up")
 
 
-def running_demo():
-    """Return: the record of the newest running demo that this user started from this clone."""
+def own_demos() -> list[dict]:
+    """Return the records of the running demos that this user started, the newest first."""
     records = []
     for folder in tmpfs_folders():
         for path in glob.glob(os.path.join(folder, NAME + ".*", "demo.json")):
@@ -305,14 +318,19 @@ def running_demo():
                 with open(path, encoding="utf-8") as f:
                     record = json.load(f)
                 os.kill(record["pid"], 0)
-                if record["clone"] == os.path.realpath(TOP):
-                    records.append((info.st_mtime, record))
+                records.append((info.st_mtime, record))
             except (OSError, ValueError, KeyError):
                 continue
-    if not records:
-        check_other_users_demos()
-        raise Failed("no demo that you started from this clone is running; start one with: make demo")
-    return max(records, key=lambda r: r[0])[1]
+    return [record for _, record in sorted(records, key=lambda r: r[0], reverse=True)]
+
+
+def running_demo():
+    """Return: the record of the newest running demo that this user started from this clone."""
+    for record in own_demos():
+        if record.get("clone") == os.path.realpath(TOP):
+            return record
+    check_other_users_demos()
+    raise Failed("no demo that you started from this clone is running; start one with: make demo")
 
 
 def db_users(record):
@@ -326,7 +344,6 @@ def db_users(record):
 
 def db_query_logs(record):
     """Follows the general log from its last lines on; passwords are left out of what is shown."""
-    secret = re.compile(r"(IDENTIFIED BY ')(?:[^'\\]|\\.)*'", re.I)
     try:
         with open(record["general_log"], encoding="utf-8", errors="replace") as f:
             f.seek(max(0, os.path.getsize(record["general_log"]) - 4000))
@@ -334,7 +351,7 @@ def db_query_logs(record):
             while os.path.exists(record["general_log"]):
                 line = f.readline()
                 if line:
-                    print(secret.sub(r"\1***'", line), end="", flush=True)
+                    print(for_terminal(line), end="", flush=True)
                 else:
                     time.sleep(0.2)
     except KeyboardInterrupt:

@@ -39,7 +39,7 @@ def test_all_parts_are_up_and_the_notes_are_served(stack):
     assert note["id"] in [n["id"] for n in stack.app.notes()]
     assert stack.app.is_ready()
     assert complaints(stack.log("agent")) == []
-    assert stack.exec("agent", "sh", "-c", "leasekeeper health -strict 2>&1") == ""
+    assert stack.exec("agent", "sh", "-c", "leasekeeper wait 2>&1 && leasekeeper health -strict 2>&1") == ""
 
 
 def test_the_app_has_no_way_to_vault(stack):
@@ -226,6 +226,13 @@ def test_containers_that_start_in_any_order_recover(stack):
     assert note["id"] in [n["id"] for n in stack.app.notes()]
 
 
+def test_the_provisioner_succeeds_after_a_restart_of_the_stack(stack):
+    stack.compose("restart")
+    assert run("docker", "wait", stack.name("provisioner")).strip() == "0", stack.log("provisioner")
+    stack.wait_healthy(*SERVICES)
+    wait_until("notesd to be ready", stack.app.is_ready, step=0.5)
+
+
 # The commands
 
 def test_newer_images_adopt_too(stack):
@@ -305,12 +312,13 @@ def test_the_query_log_is_on_while_watched_and_shows_no_password(stack, tmp_path
             wait_until("the log to be on", lambda: stack.sql("SELECT @@general_log") == [["1"]])
             stack.rotate()
             stack.app.add("seen in the log")
-            wait_until("both to be shown", lambda: all(s in log.read_bytes() for s in (b"INSERT INTO notes", b"IDENTIFIED BY")))
+            stack.sql("SELECT '\x1b[2J'")
+            wait_until("all to be shown", lambda: all(s in log.read_bytes() for s in (b"INSERT INTO notes", b"IDENTIFIED BY", b"[2J")))
         finally:
             watcher.terminate()
         watcher.wait(30)
     shown = log.read_text(encoding="utf-8")
-    assert "INSERT INTO notes" in shown
+    assert "INSERT INTO notes" in shown and "SELECT '.[2J'" in shown
     assert "IDENTIFIED BY '***'" in shown and shown.count("IDENTIFIED BY '") == shown.count("IDENTIFIED BY '***'")
     wait_until("the log to be off", lambda: stack.sql("SELECT @@general_log") == [["0"]])
     commands = "cat /proc/[0-9]*/cmdline || true"  # A process of the health check can exit before cat reads its file.
