@@ -1,6 +1,7 @@
 #!/bin/sh
 # in-container.sh [ARGUMENT...]: runs `make test`, or make with these arguments, as the command of a new Debian container.
 # It works on a copy of the checkout, which can therefore be mounted read-only.
+# --rm deletes the logs with the container, so it ends by printing what a reader needs from them.
 set -eu
 [ $# -gt 0 ] || set -- test
 
@@ -18,4 +19,16 @@ run() {
 # Docker passes Ctrl-C only to process 1, and a shell handles it at once only in `wait`. The container ends with this shell.
 trap 'exit 130' INT TERM
 run "$@" &
-wait $!
+status=0
+wait $! || status=$?
+
+if [ -d /leasekeeper/build/test-logs ]; then
+        cd /leasekeeper
+        tests/lib/explain-logs.sh build/test-logs
+        [ $status -eq 0 ] || cat <<END
+
+The run failed. To keep all logs, repeat it with "--name leasekeeper-test" in place of --rm, and then run:
+  docker cp leasekeeper-test:/leasekeeper/build/test-logs . && docker rm leasekeeper-test
+END
+fi
+exit $status

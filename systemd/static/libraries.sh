@@ -137,7 +137,7 @@ mkdir "$work"
 cd "$work"
 export PKG_CONFIG_LIBDIR="$lib/pkgconfig" PKG_CONFIG_SYSROOT_DIR="$root" PKG_CONFIG_PATH=
 for step in fetch build_curl build_systemd; do
-        echo "static: $step ($arch)"
+        echo "static: $step ($arch), which can take minutes; the log is $3/$step.log"
         # In a condition, the shell would ignore -e for the whole step.
         set +e
         (set -e && $step) >"$top/$step.log" 2>&1

@@ -16,7 +16,7 @@ STATIC_PACKAGES = gcc libc6-dev pkg-config dpkg-dev debian-archive-keyring meson
 
 # $(MAKE) $(call static_stage,DIR,PREFIX) builds the static programs and installs them below DIR. The manual keeps its paths
 # below /usr, which install.sh adapts.
-static_stage = --no-print-directory static-stage IS_STATIC=1 BUILD=$(STATIC_DIR)/obj CC='$(STATIC_CC)' SAN= OPT='-O2 -g1' \
+static_stage = --no-print-directory $(ALL_CORES) static-stage IS_STATIC=1 BUILD=$(STATIC_DIR)/obj CC='$(STATIC_CC)' SAN= OPT='-O2 -g1' \
         DESTDIR=$(1) PREFIX=$(2) UNIT_DIR=$(2)/lib/systemd/system SYSCONF_DIR=/etc DOC_PATHS=
 
 $(STATIC_LIBS)/versions: systemd/static/libraries.sh
@@ -26,6 +26,7 @@ $(STATIC_LIBS)/versions: systemd/static/libraries.sh
 
 static: $(STATIC_LIBS)/versions
 	$(Q)rm -rf $(STATIC_DIR)/stage $(STATIC_DIR)/*.tar.gz
+	@echo 'static: compiling the agent and its client ($(ARCH)), which can take minutes'
 	$(Q)umask 022 && $(MAKE) $(if $(V),,-s) $(call static_stage,$(STATIC_DIR)/stage,/usr/local)
 	$(Q)cd $(STATIC_DIR) && mv stage/usr/local stage/$(STATIC_NAME) && \
 	install -m 0755 stage/$(STATIC_NAME)/sbin/leasekeeperd stage/$(STATIC_NAME)/bin/leasekeeper . && \
@@ -38,6 +39,7 @@ static: $(STATIC_LIBS)/versions
 rpm: static
 	$(Q)systemd/apt-install.sh rpm
 	$(Q)rm -rf $(STATIC_DIR)/rpm $(STATIC_DIR)/*.rpm
+	@echo 'rpm: building the package ($(ARCH))'
 	$(Q)umask 022 && $(MAKE) $(if $(V),,-s) $(call static_stage,$(STATIC_DIR)/rpm/stage,/usr)
 	$(Q)rpmbuild -bb --quiet --target $(STATIC_CPU)-linux -D '_topdir $(CURDIR)/$(STATIC_DIR)/rpm' -D '_rpmdir $(CURDIR)/$(STATIC_DIR)' \
 	        -D '_dbpath %{_topdir}/db' -D '_sourcedir $(CURDIR)/systemd/static' -D 'leasekeeper_version $(VERSION)' \

@@ -131,6 +131,7 @@ class Runner:
     def run(self, suites: list[Suite], live: str = "") -> None:
         """The output of the suite named by `live` is shown as it comes."""
         self.runs = {suite.name: Run(suite, self._log_directory / f"{suite.name}.log") for suite in suites}
+        print(f"Each step writes its log to {self._log_directory}/NAME.log.", flush=True)
         forwarded = 0
         while unfinished := [run for run in self.runs.values() if not run.verdict]:
             signals = self._signals[forwarded:]

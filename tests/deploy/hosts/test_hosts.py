@@ -129,7 +129,7 @@ def test_root_in_a_default_container(archive, tmp_path, capsys):
         line = line.replace("debian:12", base_image("bookworm")).replace("--rm", shlex.join(host.flags))
         host.check_test(capsys, ["sh", "-c", line], checkout)
         host.close()  # In a new container, the demo has only the packages that it installs itself.
-        host.check_demo(["sh", "-c", f"{line} -j$(nproc) {DEMO}"], checkout)
+        host.check_demo(["sh", "-c", f"{line} {DEMO}"], checkout)
     assert {path: path.lstat().st_ctime_ns for path in checkout.rglob("*")} == before
 
 
