@@ -71,6 +71,7 @@ def follow_getting_started(reader):
 def without_variable_parts(text):
     """Mask what differs between runs, hosts and releases. The widths of the columns depend on those parts."""
     text = re.sub(r"^! .*swap.*\n(?:  .*\n)*", "", text, flags=re.M)
+    text = re.sub(r"^leasekeeper: waiting: .*\n", "", text, flags=re.M)
     text = re.sub(r"https://[^,]+|(?<=accessor )\S+|(?<=leasekeeperd )[^,]+|\d+(?:s|min)?", "*", text)
     return [line.split() for line in text.splitlines()]
 
@@ -79,20 +80,22 @@ def without_variable_parts(text):
 def test_readme_transcript_is_what_a_terminal_shows(reader):
     follow_getting_started(reader)
     steps = shell_steps(f"```console\n{code_of('README.md', '$ leasekeeper status')}```")
-    assert [re.search(r"leasekeeper (\w+)", script)[1] for script, _ in steps] == ["status", "get", "rotate"]
+    assert re.findall(r"leasekeeper (\w+)", " ".join(script for script, _ in steps)) == ["status", "get", "rotate", "wait"]
     for script, expected in steps:
         shown = on_terminal(["bash", "-c", WITHOUT_SYSTEMD + script], **reader.env)
         assert without_variable_parts(shown) == without_variable_parts(expected), shown
 
 
 @pytest.mark.vault
-def test_readme_server_runs_after_getting_started_and_follows_a_rotation(reader):
+@pytest.mark.parametrize("option", ["-env", "-relay"])
+def test_readme_server_runs_after_getting_started_and_follows_a_rotation(reader, option):
     follow_getting_started(reader)
     assert reader.localize(code_of("README.md", 'secret "db"')) in (reader.home / "etc/agent.hcl").read_text()
     (reader.home / "server").write_text(f"#!{sys.executable}{README_SERVER}")
     (reader.home / "server").chmod(0o755)
     port = free_port()
-    command = code_of("README.md", "leasekeeper exec").replace(":8000", f":{port}")
+    command = code_of("README.md", f"leasekeeper exec {option}").replace(":8000", f":{port}")
+    env = reader.env if option == "-relay" else {**reader.env, "PORT": str(port)}
 
     def output_of(script):
         done = reader.run(script)
@@ -100,13 +103,14 @@ def test_readme_server_runs_after_getting_started_and_follows_a_rotation(reader)
         return done.stdout
 
     request = f"curl -sSf http://127.0.0.1:{port}/"
-    server = Process("server", ["sh", "-c", f"cd && exec {command}"], reader.home / "server.log", reader.env)
+    server = Process("server", ["sh", "-c", f"cd && exec {command}"], reader.home / "server.log", env)
     try:
         server.wait_for("the first response", lambda: reader.run(request).returncode == 0, 60)
         old_user = output_of(request)
-        output_of("leasekeeper rotate db")
-        server.wait_for("a new database user", lambda: output_of(request) != old_user, 60)
-        assert output_of(request) == output_of("leasekeeper get db username")
+        output_of("leasekeeper rotate db && leasekeeper wait db")
+        if option == "-env":  # Without -overlap, a program counts as soon as it has been started.
+            server.wait_for("the restarted server", lambda: reader.run(request).returncode == 0, 60)
+        assert old_user != output_of(request) == output_of("leasekeeper get db username")
     finally:
         server.stop()
 
@@ -135,6 +139,19 @@ def test_readme_previews_a_switch_on_an_existing_vault(reader):
     done = reader.run(check.replace("/etc/", ""))
     check_step(check, None, done)
     check_step(check, "...app.conf  identical...Result: 1 identical...", done)
+
+
+@pytest.mark.quick
+def test_readme_is_short_and_begins_with_the_simplest_commands():
+    text = pathlib.Path(TOP, "README.md").read_text()
+
+    def line_of(words):
+        return text[:text.index(words)].count("\n") + 1
+    assert text.count("\n") <= 115
+    assert line_of("make demo") < line_of("make test") <= 24
+    order = [line_of(words) for words in ('secret "db"', "leasekeeper exec -env", "leasekeeper exec -relay", "/api/v1/notes")]
+    assert order == sorted(order)
+    assert max(map(line_of, ("make sidecar", "systemctl enable", "SIGHUP", "curl "))) <= 75
 
 
 @pytest.mark.quick
