@@ -44,7 +44,7 @@ def settings(heading, page=PAGE):
     return yaml.safe_load(blocks(heading, page)[0])
 
 
-SET_UP, START, TRIAL = blocks("Creating the project")
+SET_UP, START, TRIAL, WAIT = blocks("Creating the project")
 (UPGRADE,) = blocks("Restarts and upgrades")
 
 

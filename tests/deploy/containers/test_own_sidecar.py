@@ -16,6 +16,7 @@ from sidecar_project import (
     START,
     TRIAL,
     UPGRADE,
+    WAIT,
     Exporter,
     Project,
     application_image,
@@ -69,9 +70,10 @@ def check_boundaries(site):
     assert site.directory.stat().st_mode & 0o777 == 0o700
     assert site.exec("app", "id", "-u") == "0\n" and site.exec("app", "ls", "-A", "/run/leasekeeper") == "agent.sock\n"
     for user in ("0", "64013"):
-        assert "consumers_only" in site.try_exec("app", CLIENT, "rotate", user=user).stderr
+        for command in ("rotate", "wait"):
+            assert "consumers_only" in site.try_exec("app", CLIENT, command, user=user).stderr
     assert "health: ok" in site.exec("agent", "leasekeeper", "status")
-    assert site.exec("agent", "sh", "-c", "leasekeeper health -strict 2>&1") == ""
+    assert site.exec("agent", "sh", "-c", "leasekeeper wait 2>&1 && leasekeeper health -strict 2>&1") == ""
 
     def beside(image, *words):
         options = ["--rm", "--network=none", f"--volumes-from={site.name('app')}", *image]
@@ -82,6 +84,9 @@ def check_boundaries(site):
     assert beside(member, *start, "/bin/sh", "-c", "echo $DB_USER").stdout.strip() == site.user()
     without_libc = ["--group-add=33", application_image("empty")]
     assert beside(without_libc, *start, CLIENT, "get", "db", "username").stdout.strip() == site.user()
+    # In the application's image, the client can wait if it is given the agent's own socket and user.
+    run("docker", "run", "--rm", "--network=none", f"--volumes-from={site.name('agent')}:ro", "--user=64013", f"--entrypoint={CLIENT}",
+        site.inspect("app")["Image"], "wait")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"{site.engine.runtime}/notify")
         beside(["-v", f"{site.engine.runtime}/notify:/n", "--env=NOTIFY_SOCKET=/n", *without_libc], *start, CLIENT, "--version")
@@ -126,6 +131,7 @@ def test_two_unmodified_applications_survive_rotations_a_restart_and_a_reboot(pr
     wait_until("the applications", lambda: site.works() and exporter.works())
     check_boundaries(site)
     rotate(projects, TRIAL)
+    assert all(project.type(WAIT) == "" for project in projects)
     rotate(projects, "docker compose kill -s HUP agent")
     # The rate limit may have delayed the second rotation.
     assert [line for project in projects for line in complaints(project.log("agent")) if "(mint_burst)" not in line] == []

@@ -16,6 +16,7 @@ from servers import Failed
 from sidecar_project import (
     START,
     TRIAL,
+    WAIT,
     UPGRADE,
     Exporter,
     Gunicorn,
@@ -74,8 +75,8 @@ def gunicorn(create):
 def check_trial_rotation(project):
     wait_until("the application", project.works, 600)
     old = project.user()
-    project.type(TRIAL)
-    wait_until_dropped(old)
+    project.type(TRIAL + WAIT)
+    assert old not in sql("SELECT User FROM mysql.user")
     wait_until("the application to return", project.works, 600)
     assert old not in sql("SHOW PROCESSLIST")
     assert project.inspect("app")["RestartCount"] == 0

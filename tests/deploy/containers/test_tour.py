@@ -77,6 +77,7 @@ def test_the_tour(stack, fresh, tmp_path):
     all_steps = steps()
     assert len(all_steps) > 10
     [follow], [logged] = (re.findall(rf"^```{kind}\n(.*?)\n```$", TOUR, re.M | re.S) for kind in ("sh", "text"))
+    [wait] = (command for command, _ in all_steps if "leasekeeper wait" in command)
     for command, lines in all_steps:
         command = shown_as(command, ports).replace(" ca.pem", f" {tmp_path}/ca.pem").replace(">ca.pem", f">{tmp_path}/ca.pem")
         if "Watch the log" in command:
@@ -86,9 +87,12 @@ def test_the_tour(stack, fresh, tmp_path):
                 expected = pattern(["...", *(part for line in logged.splitlines() for part in (line, "..."))])
                 wait_until("the rotation in the query log", lambda: expected.match(queries()))
         elif "kill -s HUP" in command:
+            before = fresh.versions()
             with fresh.rotating():
                 check_step(fresh, command, lines)
-        elif command != "make rotate":
+                check_step(fresh, wait, [])
+                assert all(fresh.versions()[name] != before[name] for name in ("db", "tls"))
+        elif command not in ("make rotate", wait):
             check_step(fresh, command, [shown_as(line, ports) for line in lines])
         if command == "make up":
             add_in_browser(f"http://localhost:{ports['5000']}/")
