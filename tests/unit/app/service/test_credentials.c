@@ -45,6 +45,7 @@ struct scene {
         const char *call_trouble; /* a POST to such a path is answered 503; NULL: none */
         struct buf requests;      /* the first lines and bodies, in order */
         unsigned watches;
+        void (*during_call)(struct scene *s); /* Runs once, before the agent responds to a POST. */
 
         struct credentials *credentials;
         struct buf told; /* what the callbacks were given, in order */
@@ -161,6 +162,9 @@ static void answer(struct peer_conn *p, const char *body)
                         s->stream_fd = p->fd;
                 return;
         }
+        if (s->during_call)
+                s->during_call(s);
+        s->during_call = NULL;
         if (s->call_trouble && memmem(text, strcspn(text, "\r"), s->call_trouble, strlen(s->call_trouble)))
                 say(p->fd, UNAVAILABLE);
         else if (s->call_answer[0])
@@ -539,6 +543,100 @@ static void a_reject_is_tried_once(void **state)
         assert_int_equal(count(&s->requests, "/reject"), 1);
 }
 
+#define ACK_7    "POST /agent/v1/secrets/db/ack HTTP/1.1{\"version\":7,\"consumer\":\"me\"};"
+#define REJECT_7 "POST /agent/v1/secrets/db/reject HTTP/1.1{\"version\":7,\"consumer\":\"me\",\"reason\":\"denied\"};"
+#define ACK_TLS  "POST /agent/v1/secrets/tls/ack HTTP/1.1{\"version\":1,\"consumer\":\"me\"};"
+
+static void acknowledge(struct scene *s)
+{
+        credentials_ack(s->credentials, "db", 7);
+}
+
+static void reject(struct scene *s)
+{
+        credentials_reject(s->credentials, "db", 7, "denied");
+}
+
+static void acknowledge_and_reject(struct scene *s)
+{
+        acknowledge(s);
+        reject(s);
+}
+
+static void reject_and_acknowledge(struct scene *s)
+{
+        reject(s);
+        acknowledge(s);
+}
+
+/* The requests for "tls" wait for those for "db", so ACK_TLS marks the end. */
+static void assert_requests(struct scene *s, const char *expected)
+{
+        credentials_ack(s->credentials, "tls", 1);
+        until_asked(s, ACK_TLS);
+        assert_string_equal(buf_text(&s->requests), expected);
+        forget(s);
+}
+
+/* An acknowledgement withdraws a reject, so the program's last call must be the last request. */
+static void acks_and_rejects_keep_their_order(void **state)
+{
+        static const struct {
+                void (*first)(struct scene *s), (*during_call)(struct scene *s);
+                const char *requests;
+        } cases[] = {
+                {acknowledge_and_reject, NULL, ACK_7 REJECT_7 ACK_TLS},
+                {reject_and_acknowledge, NULL, REJECT_7 ACK_7 ACK_TLS},
+                {acknowledge, reject_and_acknowledge, ACK_7 REJECT_7 ACK_7 ACK_TLS},
+                {reject, acknowledge_and_reject, REJECT_7 ACK_7 REJECT_7 ACK_TLS},
+                {acknowledge, acknowledge, ACK_7 ACK_TLS},
+                {reject, reject, REJECT_7 ACK_TLS},
+        };
+        struct scene *s = *state;
+
+        run_until(s, is_watched, "");
+        forget(s);
+        for (size_t i = 0; i < array_len(cases); i++) {
+                s->during_call = cases[i].during_call;
+                cases[i].first(s);
+                assert_requests(s, cases[i].requests);
+        }
+}
+
+static void reject_waits_for_an_earlier_ack_that_fails(void **state)
+{
+        struct scene *s = *state;
+
+        run_until(s, is_watched, "");
+        s->call_trouble = "/db/ack";
+        acknowledge_and_reject(s);
+        until_asked(s, ACK_7 ACK_7);
+        s->call_trouble = NULL;
+        until_asked(s, ACK_7 REJECT_7);
+        assert_int_equal(count(&s->requests, "/reject"), 1);
+}
+
+static void reconnect_does_not_withdraw_a_reject_that_followed_an_ack(void **state)
+{
+        struct scene *s = *state;
+
+        run_until(s, is_watched, "");
+        event(s, "secret", DB("7"));
+        until_told(s, "db 7");
+        forget(s);
+        acknowledge_and_reject(s);
+        assert_requests(s, ACK_7 REJECT_7 ACK_TLS);
+        shutdown(s->stream_fd, SHUT_RDWR);
+        run_until(s, is_watched_twice, "");
+        forget(s);
+        event(s, "secret", DB("7"));
+        event(s, "lost", "{\"name\":\"tls\",\"reason\":\"marker\"}");
+        until_told(s, "marker");
+        credentials_keep(s->credentials, "tls", 1);
+        until_asked(s, "/tls/keep");
+        assert_int_equal(count(&s->requests, "/db/ack"), 0);
+}
+
 static void names_that_are_not_watched_are_not_spoken_of(void **state)
 {
         struct scene *s = *state;
@@ -571,6 +669,9 @@ int main(void)
                 TEST(a_newer_acknowledgement_takes_the_older_ones_place),
                 TEST(an_acknowledgement_that_the_agent_forgot_is_said_again),
                 TEST(a_reject_is_tried_once),
+                TEST(acks_and_rejects_keep_their_order),
+                TEST(reject_waits_for_an_earlier_ack_that_fails),
+                TEST(reconnect_does_not_withdraw_a_reject_that_followed_an_ack),
                 TEST(names_that_are_not_watched_are_not_spoken_of),
         };
 

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/client/leasekeeper.h"
+#include "common/client/lk_grace.h"
 #include "common/mem.h"
 #include "tests/unit/support/support_command.h"
 #include "tests/unit/support/support_wait.h"
@@ -120,6 +121,65 @@ static void each_version_is_kept_and_the_requests_are_repeated_after_a_reconnect
         run_done(&r);
 }
 
+/* Runs the agent and the handle in turn, until the handle has an event of that type. */
+static struct lk_event next_of_type(struct world *w, struct lk *lk, enum lk_event_type type)
+{
+        uint64_t end = give_up_time();
+        struct lk_event e;
+
+        while (lk_next(lk, &e) != 1 || e.type != type) {
+                assert_false(has_given_up(end));
+                world_turn(w);
+        }
+        return e;
+}
+
+static void stranded_report_is_not_withdrawn_by_an_earlier_ack(void **state)
+{
+        struct world *w = *state;
+        struct store_secret *s = world_add(w, "db", "database/creds/notes", getuid());
+        struct lk *lk = lk_open(w->path, "job", (const char *const[]){"db", NULL});
+        uint64_t version;
+
+        world_publish(w, "db", "{}", 60);
+        version = next_of_type(w, lk, LK_SECRET).version;
+        assert_int_equal(lk_ack(lk, "db", version), 0);
+        lk_report_stranded(lk, "db", version);
+        assert_int_equal(lk_keep(lk, "db", version + 1), 0); /* This is sent last, and refused. */
+        next_of_type(w, lk, LK_SKIPPED);
+        assert_int_equal(w->acked, 1);
+        assert_non_null(store_stranded(s, GIVE_UP_USEC));
+        lk_close(lk);
+}
+
+/* Returns whether the agent accepts a watch of 256 names of that length, from a consumer with the longest ID. */
+static bool accepts_256_names(struct world *w, int name_len)
+{
+        static char names[256][65];
+        const char *list[257] = {0};
+        char consumer[65];
+        struct lk *lk;
+        bool fits;
+
+        (void)snprintf(consumer, sizeof(consumer), "%064d", 0);
+        for (int i = 0; i < 256; i++) {
+                (void)snprintf(names[i], sizeof(names[i]), "%0*d", name_len, i);
+                list[i] = names[i];
+        }
+        lk = lk_open(w->path, consumer, list);
+        assert_non_null(lk);
+        /* The secrets do not exist, so a request that fits gets another refusal. */
+        fits = strstr(next_of_type(w, lk, LK_DOWN).reason, "HTTP status 403") != NULL;
+        lk_close(lk);
+        return fits;
+}
+
+static void names_of_25_characters_fit_256_times(void **state)
+{
+        assert_true(accepts_256_names(*state, 25));
+        assert_false(accepts_256_names(*state, 26));
+}
+
 static void on_alarm(int signo)
 {
         (void)signo;
@@ -182,6 +242,9 @@ int main(void)
                 cmocka_unit_test_setup_teardown(a_program_without_a_loop_waits_for_events, world_new, world_free),
                 cmocka_unit_test_setup_teardown(each_version_is_kept_and_the_requests_are_repeated_after_a_reconnect,
                                                 world_new, world_free),
+                cmocka_unit_test_setup_teardown(stranded_report_is_not_withdrawn_by_an_earlier_ack, world_new,
+                                                world_free),
+                cmocka_unit_test_setup_teardown(names_of_25_characters_fit_256_times, world_new, world_free),
                 cmocka_unit_test(a_wait_ends_without_an_event_too),
                 cmocka_unit_test(wrong_arguments_open_nothing),
         };
