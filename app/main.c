@@ -273,6 +273,7 @@ int main(int argc, char **argv)
                 return 2;
         }
         log_setup("notesd", a.config.log_level, a.config.log_json);
+        app_config_warn_misspelled();
         r = run(&a);
         if (thread_is_any_left())
                 _exit(r); /* exit(3) would take down the libraries in which it hangs */

@@ -1,6 +1,7 @@
 /* app/http/listeners.c: the addresses that are listened on, and when the first handshakes begin. */
 #include "app/http/listeners.h"
 
+#include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -11,6 +12,7 @@
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
+#include "common/parse.h"
 
 #define BACKLOG         1024
 #define FIRST_WAIT_USEC (2 * USEC_PER_SEC)
@@ -54,6 +56,19 @@ struct listeners *listeners_free(struct listeners *l)
         return mem_free(l);
 }
 
+/* http_listen_tcp() advises an address without a scheme, which --listen would refuse. */
+static void log_invalid_url(const struct app_listen *at)
+{
+        const char *scheme = at->is_tls ? "https" : "http", *port = strrchr(at->address, ':') + 1;
+        uint64_t number;
+
+        if (parse_u64(port, strlen(port), UINT16_MAX, &number) < 0)
+                port = "5000";
+        log_error("cannot listen on \"%s://%s\"; write a numeric address and a port, as in %s://127.0.0.1:%s or "
+                  "%s://[::1]:%s",
+                  scheme, at->address, scheme, port, scheme, port);
+}
+
 /**
  * listeners_open() - listen on all addresses, or on none that counts
  * @l:      the listeners
@@ -78,7 +93,10 @@ int listeners_open(struct listeners *l, const struct app_config *config)
 
                 r = http_listen_tcp(at->address, BACKLOG, &fd, &error);
                 if (r < 0) {
-                        log_error("%s", error ? error : strerror(-r));
+                        if (r == -EINVAL)
+                                log_invalid_url(at);
+                        else
+                                log_error("%s", error ? error : strerror(-r));
                         http_listen_warn_unused();
                         return r;
                 }

@@ -13,6 +13,7 @@
 #include "common/parse.h"
 
 #define CONNS_LIMIT 1000000
+#define ENV_PREFIX  "NOTESD_"
 
 const char app_config_usage[] =
         "usage: notesd [options]\n"
@@ -297,6 +298,32 @@ static int read_environment(struct app_config *c, const bool *seen, char **ret_e
                 }
         }
         return 0;
+}
+
+/* Kubernetes sets NAME_PORT... and NAME_SERVICE_... for each service, such as notesd or notesd-log. */
+static bool is_service_link(const char *name)
+{
+        return strstr(name, "_PORT") || strstr(name, "_SERVICE_");
+}
+
+void app_config_warn_misspelled(void)
+{
+        const size_t prefix_len = strlen(ENV_PREFIX);
+        const char *known[array_len(settings)];
+
+        /* The common prefix would make every name resemble an option. */
+        for (size_t i = 0; i < array_len(settings); i++)
+                known[i] = settings[i].env + prefix_len;
+        for (char **entry = environ; *entry; entry++) {
+                cleanup_free char *name = mem_strndup(*entry, strcspn(*entry, "="));
+                const char *near;
+
+                if (strncmp(name, ENV_PREFIX, prefix_len) != 0 || is_service_link(name))
+                        continue;
+                near = parse_nearest(name + prefix_len, known, array_len(known));
+                if (near && strcmp(near, name + prefix_len) != 0)
+                        log_warn("%s is ignored: did you mean " ENV_PREFIX "%s?", name, near);
+        }
 }
 
 /* Host name and pid, with what a consumer's name must not hold replaced. */

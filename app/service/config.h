@@ -35,6 +35,7 @@ enum { APP_CONFIG_HELP = 1, APP_CONFIG_VERSION = 2 };
 
 int app_config_read(int argc, char **argv, struct app_config *ret_config, char **ret_error);
 void app_config_done(struct app_config *c);
+void app_config_warn_misspelled(void); /* Logs each unknown NOTESD_ variable that resembles an option. */
 bool app_config_has_tls(const struct app_config *c);
 extern const char app_config_usage[];
 
