@@ -8,10 +8,10 @@
         let isLost = false;
 
         /* In the words of add_relative() in page_html.c. */
-        function relative(then, now) {
-                const isPast = then <= now, sec = Math.floor(Math.abs(now - then) / 1000);
+        function relative(then, now, isExpiry) {
+                const isPast = then <= now, sec = Math.max(1, Math.floor(Math.abs(now - then) / 1000));
 
-                if (sec < 5)
+                if (!isExpiry && sec < 5)
                         return "just now";
                 const [size, name] = UNITS.find(([unit]) => sec >= unit);
                 const n = Math.floor(sec / size);
@@ -20,7 +20,7 @@
 
         function freshenTimes() {
                 for (const time of document.querySelectorAll("time")) {
-                        const text = relative(Date.parse(time.dateTime), Date.now());
+                        const text = relative(Date.parse(time.dateTime), Date.now(), time.classList.contains("expiry"));
 
                         if (time.textContent !== text)
                                 time.textContent = text;

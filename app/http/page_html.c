@@ -19,17 +19,22 @@ static const struct {
 } units[] = {{365 * 86400, "year"}, {30 * 86400, "month"}, {86400, "day"},
              {3600, "hour"},        {60, "minute"},        {1, "second"}};
 
+/* An event within five seconds is "just now", even if a clock puts it in the future. An expiry must show whether it has passed. */
+enum time_kind { TIME_EVENT, TIME_EXPIRY };
+
 /* "2 minutes ago", "in 1 hour": the largest unit that fits, rounded down. app.js says it in the same words. */
-static void add_relative(struct buf *out, uint64_t usec, uint64_t now_usec)
+static void add_relative(struct buf *out, enum time_kind kind, uint64_t usec, uint64_t now_usec)
 {
         bool is_past = usec <= now_usec;
         uint64_t sec = (is_past ? now_usec - usec : usec - now_usec) / USEC_PER_SEC, n;
         size_t i = 0;
 
-        if (sec < 5) {
+        if (kind == TIME_EVENT && sec < 5) {
                 buf_str(out, "just now");
                 return;
         }
+        if (sec == 0)
+                sec = 1;
         while (sec < units[i].sec)
                 i++;
         n = sec / units[i].sec;
@@ -37,13 +42,13 @@ static void add_relative(struct buf *out, uint64_t usec, uint64_t now_usec)
                    is_past ? " ago" : "");
 }
 
-static void add_time(struct buf *out, uint64_t usec, uint64_t now_usec)
+static void add_time(struct buf *out, enum time_kind kind, uint64_t usec, uint64_t now_usec)
 {
         char text[CLOCK_TEXT_LEN];
 
         clock_rfc3339(usec, text);
-        buf_printf(out, "<time datetime=\"%s\">", text);
-        add_relative(out, usec, now_usec);
+        buf_printf(out, "<time%s datetime=\"%s\">", kind == TIME_EXPIRY ? " class=\"expiry\"" : "", text);
+        add_relative(out, kind, usec, now_usec);
         buf_printf(out, "</time> <span class=\"exact\">%.10s %.8s UTC</span>", text, text + 11);
 }
 
@@ -56,7 +61,7 @@ static void add_form(struct buf *out, const struct page_view *v)
                 buf_str(out, "</p>\n");
         }
         buf_str(out, "<form method=\"post\" action=\"/notes\">\n<label for=\"text\">Task</label>\n"
-                     "<textarea id=\"text\" name=\"text\" rows=\"3\" required aria-describedby=\"");
+                     "<textarea id=\"text\" name=\"text\" rows=\"3\" dir=\"auto\" required aria-describedby=\"");
         buf_str(out, v->fault ? "fault help\" aria-invalid=\"true\">\n" : "help\">\n");
         /* The line feed after the tag is dropped by browsers: a text that begins with one keeps its own. */
         buf_html(out, v->typed ? v->typed : "", v->typed_len);
@@ -84,7 +89,7 @@ static void add_notes(struct buf *out, const struct page_view *v)
                         buf_printf(out, "<li id=\"note-%llu\"><p class=\"text\">", (unsigned long long)v->notes[i].id);
                         buf_html(out, v->notes[i].text, v->notes[i].text_len);
                         buf_str(out, "</p><p class=\"meta\">");
-                        add_time(out, v->notes[i].created_usec, v->now_usec);
+                        add_time(out, TIME_EVENT, v->notes[i].created_usec, v->now_usec);
                         buf_str(out, "</p></li>\n");
                 }
                 buf_str(out, "</ol>\n");
@@ -120,7 +125,7 @@ static void add_secret(struct buf *out, const struct rotation_secret *s, uint64_
         else if (s->expires_usec == USEC_NEVER)
                 buf_str(out, "never");
         else
-                add_time(out, s->expires_usec, now_usec);
+                add_time(out, TIME_EXPIRY, s->expires_usec, now_usec);
         buf_str(out, "</td><td>");
         if (s->in_use && s->in_use == s->version) {
                 buf_printf(out, "<span class=\"good\">in use%s</span>", s->stale ? ", not renewed at the moment" : "");
@@ -144,7 +149,7 @@ static void add_certificate(struct buf *out, const struct rotation_status *r, ui
         buf_str(out, "<code id=\"serial\">");
         html(out, r->serial);
         buf_str(out, "</code></dd>\n<dd class=\"meta\">expires ");
-        add_time(out, r->not_after_usec, now_usec);
+        add_time(out, TIME_EXPIRY, r->not_after_usec, now_usec);
         buf_str(out, "</dd>\n");
 }
 
@@ -168,12 +173,12 @@ static void add_in_use(struct buf *out, const struct rotation_status *r, uint64_
                 add_certificate(out, r, now_usec);
         buf_str(out, "<dt>Agent</dt><dd>");
         if (r->agent_connected) {
-                buf_str(out, "connected");
+                buf_str(out, "connected, so new credentials can reach this app");
         } else {
                 buf_str(out, "<span class=\"bad\">not connected: ");
                 html(out, r->agent_problem);
                 buf_str(out, "</span>; this began ");
-                add_time(out, r->agent_since_usec, now_usec);
+                add_time(out, TIME_EVENT, r->agent_since_usec, now_usec);
         }
         buf_str(out, "</dd>\n</dl>\n");
 }
@@ -201,6 +206,19 @@ static void add_panel(struct buf *out, const struct page_view *v)
         buf_str(out, "</div>\n</section>\n");
 }
 
+/* The second text is true of any secret, so it also serves until the first one has arrived. */
+static void add_introduction(struct buf *out, const struct rotation_status *r)
+{
+        if (r->has_dynamic_user)
+                buf_printf(out,
+                           "<p>Leasekeeper's agent keeps replacing this app's database user%s from Vault. "
+                           "No request fails meanwhile.</p>\n",
+                           r->has_issued_cert ? " and certificate with new ones" : " with a new one");
+        else
+                buf_str(out, "<p>Leasekeeper's agent brings this app its credentials from Vault. "
+                             "When they change, the app switches without failing a request.</p>\n");
+}
+
 /* Landmarks, labels and one order of headings, for screen readers. Every text that came from outside is escaped. */
 void page_html(struct buf *out, const struct page_view *v)
 {
@@ -212,9 +230,9 @@ void page_html(struct buf *out, const struct page_view *v)
                      "<script src=\"/app.js\" defer></script>\n"
                      "<link rel=\"icon\" href=\"/favicon.svg\" type=\"image/svg+xml\">\n</head>\n<body>\n"
                      "<a class=\"skip\" href=\"#add\">Skip to the tasks</a>\n"
-                     "<header>\n<h1>Tasks</h1>\n"
-                     "<p>Kept in a database whose password changes while you read this.</p>\n</header>\n"
-                     "<main id=\"main\">\n");
+                     "<header>\n<h1>Tasks</h1>\n");
+        add_introduction(out, v->rotation);
+        buf_str(out, "</header>\n<main id=\"main\">\n");
         add_credentials(out, v);
         add_form(out, v);
         add_notes(out, v);

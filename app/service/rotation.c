@@ -499,6 +499,11 @@ struct db_pool *rotation_db(struct rotation *r)
         return r->db;
 }
 
+static bool is_issued(const struct held *h)
+{
+        return (h->version != 0 || h->in_use != 0) && !h->is_static;
+}
+
 void rotation_status(const struct rotation *r, struct rotation_status *ret_status)
 {
         struct rotation_status s = {
@@ -524,8 +529,10 @@ void rotation_status(const struct rotation *r, struct rotation_status *ret_statu
         s.lacks_table = db.lacks_table;
         s.refuses_sql = db.refuses_sql;
         s.write_problem = db.write_error ? db.write_error : "";
+        s.has_dynamic_user = is_issued(&r->held[LOGIN]);
         s.has_tls = r->held_len > CERTIFICATE;
         if (s.has_tls) {
+                s.has_issued_cert = is_issued(&r->held[CERTIFICATE]);
                 s.serial = tls_serial(r->tls);
                 s.not_after_usec = tls_not_after_usec(r->tls);
         }

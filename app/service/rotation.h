@@ -34,6 +34,8 @@ struct rotation_status { /* borrowed until the next turn of the loop */
         const char *write_problem; /* for people: why the database takes no notes, though it may give them; "" */
         bool usable;               /* all that is needed is there: the pair, and where https is served a living certificate,
                                     * and where clients need one, their CA */
+        bool has_dynamic_user;     /* The agent replaces the database user by itself. */
+        bool has_issued_cert;      /* It does the same with the certificate, unlike one from KV. */
         bool has_tls;              /* https is served */
         const char *serial;        /* of the certificate in use, as "0a:1b:..."; "" */
         uint64_t not_after_usec;   /* of the same, wall clock; 0: none */

@@ -4,11 +4,14 @@ SCREENSHOTS=FOLDER (`make screenshots`) writes what the tests see into docs/ or 
 FIRST_SCREENS=DIRECTORY saves the first screen before a rotation, after it, and with an error.
 """
 
+import contextlib
 import glob
 import os
+import signal
 
 import pytest
 
+import provision
 from servers import wait_until
 from stand import TOP
 from webdriver import Browser
@@ -61,7 +64,7 @@ def violations(browser, axe):
 @pytest.mark.parametrize("dark", [False, True], ids=["light", "dark"])
 def test_axe_finds_nothing(stand, browser, axe, size, dark):
     """With notes, at an older page, and with a fault beside the form; nothing sticks out to the side."""
-    for text in NOTES:
+    for text in reversed(NOTES):
         stand.app.add(text)
     browser.resize(*size, dark=dark, mobile=size == PHONE)
     open_page(browser, stand)
@@ -71,6 +74,8 @@ def test_axe_finds_nothing(stand, browser, axe, size, dark):
     if folder:
         name = f"page-{'phone' if size == PHONE else 'desktop'}-{'dark' if dark else 'light'}.png"
         browser.screenshot(os.path.join(TOP, folder, name))
+        if size == DESKTOP and not dark:
+            browser.screenshot(os.path.join(TOP, folder, "demo.png"), whole=False)
     oldest = stand.app.notes()[-1]["id"]
     open_page(browser, stand, f"?before={oldest + 1}")
     assert violations(browser, axe) == []
@@ -90,6 +95,7 @@ def test_without_credentials_the_page_is_clear_too(stand, browser, axe):
     app.process.wait_for("notesd to listen", lambda: "listening on" in app.process.log_text()[before:])
     open_page(browser, stand)
     assert "no credentials" in browser.text("main")[0]
+    assert "keeps replacing" not in browser.text("header")[0]
     assert "not connected" in browser.text("#in-use")[0]
     assert violations(browser, axe) == []
 
@@ -203,6 +209,62 @@ def test_times_are_relative_and_exact_and_stay_fresh(stand, browser):
     wait_until("the time to move on", lambda: browser.text("ol time")[0] != shown)
     assert browser.text("ol time")[0].endswith(" seconds ago")
     assert browser.text("ol .exact")[0] == exact
+
+
+def test_script_counts_an_expiry_down_but_forgives_a_slow_clock(stand, browser):
+    stand.app.add("now")
+    open_page(browser, stand)
+    browser.script("""
+        window.fetch = () => new Promise(() => {});
+        Date.now = () => Date.parse("2030-01-01T00:00:00Z");
+        document.querySelectorAll("time").forEach(time => time.dateTime = "2030-01-01T00:00:03Z")""")
+    wait_until("the certificate's countdown", lambda: browser.text("dl time") == ["in 3 seconds"])
+    assert browser.text("#panel time")[0] == "in 3 seconds"
+    assert browser.text("ol time") == ["just now"]
+
+
+def test_right_to_left_note_starts_at_the_right(stand, browser):
+    hebrew = "לקנות חלב!"
+    stand.app.add(hebrew)
+    stand.app.add("Buy milk!")
+    open_page(browser, stand)
+    assert browser.script("""return [...document.querySelectorAll("ol .text")].map(note => {
+        const first = new Range(), box = note.getBoundingClientRect();
+        first.setStart(note.firstChild, 0);
+        first.setEnd(note.firstChild, 1);
+        return first.getBoundingClientRect().left > box.left + box.width / 2 ? "right" : "left"})""") == ["left", "right"]
+    browser.type("#text", hebrew)
+    assert browser.script("return getComputedStyle(document.getElementById('text')).direction") == "rtl"
+
+
+def test_introduction_claims_only_what_the_agent_replaces(stand, browser):
+    def is_ready():
+        with contextlib.suppress(ConnectionError):
+            return stand.app.ask("GET", "/readyz").status == 200
+
+    def introduction(*words):
+        stand.app.stop()
+        app = stand.app.start(ready=False, words=words)
+        app.process.wait_for("notesd to be ready", is_ready)
+        open_page(browser, stand)
+        return browser.text("header p")[0]
+
+    text = introduction()
+    assert "Leasekeeper's agent keeps replacing this app's database user and certificate" in text
+    assert "Vault" in text and "No request fails" in text
+    assert browser.text("#in-use dd")[-1] == "connected, so new credentials can reach this app"
+
+    stand.app.listen_words = lambda: ["--listen", f"http://127.0.0.1:{stand.app.port}"]
+    assert "keeps replacing this app's database user with" in introduction()
+    assert "certificate" not in browser.text("body")[0].lower()
+
+    fixed = {key: stand.secret("db")["data"][key] for key in ("username", "password")}
+    provision.write_dbinfo(stand.vault, stand.names, {**stand.dbinfo(), **fixed})
+    stand.agent.config.secrets = f'secret "fixed" {{\n path = "{stand.names.kv1_path}"\n allow {{ user = "{stand.ids.app}" }}\n}}'
+    stand.agent.write_config()
+    stand.agent.process.send(signal.SIGHUP)
+    assert introduction("--db-secret", "fixed").startswith("Leasekeeper's agent brings this app its credentials from Vault.")
+    assert browser.text("#db-user") == [fixed["username"]]
 
 
 def test_with_scripts_off_all_of_it_works(stand, browser):

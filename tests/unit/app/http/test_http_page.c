@@ -341,7 +341,7 @@ static void the_panel_alone_is_what_stands_in_the_page(void **state)
         assert_asked("");
         assert_body_has("<td class=\"version\">9</td>");
         assert_body_has("<code id=\"serial\">0a:1b</code>");
-        assert_body_has("<time datetime=\"2026-11-24T06:40:00Z\">");
+        assert_body_has("<time class=\"expiry\" datetime=\"2026-11-24T06:40:00Z\">");
         assert_body_has("<span class=\"exact\">2026-11-24 06:40:00 UTC</span>");
         panel = mem_strdup(stand_body());
         assert_int_equal(ask("GET /", "", NULL), 200);
@@ -388,6 +388,24 @@ static void times_are_told_in_words(void **state)
         assert_string_equal(in_words(-800 * 86400 * sec), "2 years ago");
 }
 
+static void expiry_shows_whether_it_has_passed(void **state)
+{
+        static const struct {
+                int64_t msec;
+                const char *words;
+        } cases[] = {{4000, ">in 4 seconds<"}, {300, ">in 1 second<"}, {-300, ">1 second ago<"}};
+
+        (void)state;
+        for (size_t i = 0; i < array_len(cases); i++) {
+                struct buf out = BUF_INIT;
+
+                stand.rotation.secrets[0].expires_usec = (uint64_t)((int64_t)ADDED_USEC + cases[i].msec * 1000);
+                page_html_credentials(&out, &stand.rotation, ADDED_USEC);
+                assert_non_null(strstr(buf_text(&out), cases[i].words));
+                buf_done(&out);
+        }
+}
+
 static void a_cookie_over_tls_is_bound_to_the_host(void **state)
 {
         cleanup_free char *tls = csrf_set_cookie("0123456789abcdef0123456789abcdef", true);
@@ -427,6 +445,7 @@ int main(void)
                 STAND_TEST(other_bodies_are_refused),
                 STAND_TEST(the_stylesheet_is_sent_once),
                 STAND_TEST(the_script_is_a_file_of_its_own),
+                STAND_TEST(expiry_shows_whether_it_has_passed),
                 STAND_TEST(the_panel_alone_is_what_stands_in_the_page),
                 cmocka_unit_test(times_are_told_in_words),
                 STAND_TEST(a_cookie_over_tls_is_bound_to_the_host),
