@@ -126,6 +126,33 @@ def test_gevent_worker_of_a_preloading_master_rotates(pg_pool, connect_early):
             wait_until("the old user to be dropped", lambda: pool.users() == {new}, 60)
 
 
+@pytest.mark.parametrize("kind", ["sqlalchemy", "psycopg_pool", "django", "django_pool"])
+def test_workers_of_a_preloading_master_rotate(pg_pool, kind):
+    """The grace period is ten minutes, so an old user is dropped only if the master and both workers acknowledge."""
+    def request(method="GET"):
+        response = daemons.ask(http.client.HTTPConnection("127.0.0.1", port, timeout=60), method, "/")
+        assert response.status == 200, response.text
+        pid, user = response.text.split()
+        users[pid] = user
+        return response
+
+    def wait_for_both_workers():
+        (user,) = pool.users()
+        wait_until(f"both workers to use {user}", lambda: list(users.values()) == [user, user])
+
+    pool, port, users = pg_pool.start_agent(), servers.free_port(), {}
+    arguments = ["-m", "gunicorn", f"--bind=127.0.0.1:{port}", "--workers=2", "--preload", "--timeout=120", "--no-control-socket",
+                 "preloaded_app:app"]
+    env = {**environment(pool, "psycopg"), "KIND": kind, "POOL": "1" if kind == "django_pool" else ""}
+    with serving(pool, arguments, env, request), repeating(request):
+        wait_for_both_workers()
+        pool.rotate()
+        wait_for_both_workers()
+        pool.restart_agent()
+        pool.rotate()
+        wait_for_both_workers()
+
+
 def test_fastapi_rotates_its_database_user_and_certificate(pg_pool):
     def connect():
         return http.client.HTTPSConnection("127.0.0.1", port, timeout=30, context=context)
