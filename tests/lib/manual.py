@@ -3,6 +3,7 @@
 import contextlib
 import pathlib
 import re
+import textwrap
 
 from stand import TOP, OpenBao, provision
 
@@ -34,6 +35,17 @@ def code_in(text, beginning):
     pieces = re.findall(r"^```\w*\n(.*?)^```$|`([^`\n]+)`", text, re.M | re.S)
     (code,) = {block or inline for block, inline in pieces if (block or inline).startswith(beginning)}
     return code
+
+
+def section_of(page, heading):
+    """Return the text below the one heading that contains `heading`, up to the next heading."""
+    (text,) = re.findall(rf"^#+ [^\n]*{re.escape(heading)}[^\n]*\n(.*?)(?=^##+ |\Z)", pathlib.Path(TOP, page).read_text(), re.M | re.S)
+    return text
+
+
+def blocks_in(text):
+    """Return the code blocks of a text, including those in lists."""
+    return [textwrap.dedent(block) for block in re.findall(r"^ *```\w+\n(.*?)^ *```$", text, re.M | re.S)]
 
 
 def check_step(script, expected, done):

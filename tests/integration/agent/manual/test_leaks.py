@@ -1,97 +1,228 @@
-"""The answers of docs/LEAKS.md, on real servers."""
+"""The answers of docs/LEAKS.md, as printed. Both roles have names of 20 characters. tests/deploy follows "After a compromise"."""
 
+import concurrent.futures
+import contextlib
+import itertools
 import json
-import pathlib
-import re
-import textwrap
+import sys
+import threading
+import urllib.request
 
 import pytest
 
-from lease_support import CALM, accessor, token_lives, user_of
-from operating import code, output_of
-from servers import TOP, wait_until
-from test_operating_changes import HOUR, site  # noqa: F401
-from test_tasks import paste, reader  # noqa: F401
-import provision
+from manual import blocks_in, code_in, section_of
+from operating import code
+from servers import free_port, wait_until
+from tutorial_host import LONG_ROLE, new_host, prefix  # noqa: F401
 
 pytestmark = pytest.mark.vault
 
+PAGE = "docs/LEAKS.md"
+REVOKE_FIRST, ROTATE_FIRST, STATIC_ROLE = blocks_in(section_of(PAGE, "password has leaked"))
+(NEW_API_KEY,) = blocks_in(section_of(PAGE, "new API key"))
+KEYS = itertools.count()
+# Each request logs in to the database, and returns the password that it used.
+SERVER = """
+import http.server, os, pymysql
 
-def test_stolen_secret_id_and_its_tokens_stop_working(stand):
-    """With this grace period, the last wait times out unless the agent notices that its lease is gone."""
-    agent, names = stand.provision(**CALM).start_agent(wrapped=False, grace="5m"), stand.names
-    stolen = {"role_id": agent.read("role-id"), "secret_id": agent.read("secret-id")}
-    first, anybody = accessor(stand), stand.vault.with_token(None)
-    login = anybody.write("auth/approle/login", stolen)["auth"]
-    thiefs_user = anybody.with_token(login["client_token"]).read(names.creds_path)["data"]["username"]
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        env = os.environ
+        pymysql.connect(host=env["DB_HOST"], port=int(env["DB_PORT"]), user=env["USERNAME"], password=env["PASSWORD"]).close()
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(env["PASSWORD"].encode())
 
-    (old,) = json.loads(output_of(stand, code("replace the secret ID", "vault list").replace("list", "list -format=json")))
-    store = code("replace the secret ID", "# systemd\nid=").partition("# Compose\n")[2]
-    output_of(stand, store, **{"role/myapp": f"role/{names.role}", "agent/secret-id": agent.dir / "secret-id"})
-    output_of(stand, "leasekeeper relogin")
-    output_of(stand, code("replace the secret ID", "vault write auth/approle/role/notes/secret-id-accessor"), ACCESSOR=old)
-    assert anybody.raw("POST", "auth/approle/login", stolen)[0] == 400
-    assert token_lives(stand, login["accessor"]) and thiefs_user in stand.users()
-
-    # The other tests' tokens are left out, because each lookup starts the vault program.
-    ours = [login["accessor"], first, accessor(stand)]
-    revoke = re.search(r"^ +vault list .*?^ +done$", pathlib.Path(TOP, "docs/LEAKS.md").read_text(), re.M | re.S)[0]
-    output_of(stand, textwrap.dedent(revoke), **{"| while": f"| grep -F -e {' -e '.join(ours)} | while"})
-    assert not any(token_lives(stand, one) for one in ours)
-    output_of(stand, code("secret ID was stolen", "leasekeeper relogin; "))
-    wait_until("only a new user", lambda: stand.users() == {user_of(stand)})
-
-
-def test_person_has_a_database_user_until_they_leave(site):
-    names, vault, method = site.names, site.vault, f"{site.stand.tag}-userpass"
-    policy = code("database session", "path ").replace("database/creds/notes", names.creds_path)
-    vault.write(f"sys/policies/acl/{method}", {"policy": f'{policy}\npath "{names.secret_id_path}" {{ capabilities = ["update"] }}'})
-    vault.write(f"sys/auth/{method}", {"type": "userpass"})
-    logins = {}
-    for person in ("alice", "alice2"):
-        vault.write(f"auth/{method}/users/{person}", {"password": "secret", "token_policies": method})
-        logins[person] = vault.write(f"auth/{method}/login/{person}", {"password": "secret"})["auth"]
-    token = logins["alice"]["client_token"]
-    (site.agent.dir / "alice-token").write_text(token)
-    user = site.sh(f"""VAULT_TOKEN=$(cat /etc/leasekeeper/alice-token)
-        echo 'SELECT COUNT(*), USER() FROM notes' | {{ {code("database session", "creds=")} }}""").split()[-1].partition("@")[0]
-    (site.agent.dir / "alice-token").unlink()
-
-    def user_exists():
-        return site.database.sql(f"SELECT 1 FROM mysql.user WHERE User = '{user}'")
-
-    (site.agent.dir / "secret-id").write_text(provision.secret_id(vault.with_token(token), names))
-    site.sh("leasekeeper relogin")
-    site.agent.wait_log("is revoked")
-    delete, revoke = code("colleague leaves", "vault delete").replace("userpass", method).splitlines()
-    site.sh(delete)
-    assert user_exists() and token_lives(site.stand, logins["alice"]["accessor"])
-    site.sh(revoke)
-    wait_until("the person's user to be dropped", lambda: not user_exists())
-    assert site.can_query() and token_lives(site.stand, logins["alice2"]["accessor"])
-
-    known = site.get("db")
-    site.follow("colleague leaves", "leasekeeper rotate")
-    wait_until("the known password to stop working", lambda: not site.can_query(known))
-    site.sh("leasekeeper relogin")
+http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
+"""
+# The hook stands for a slow reload: its program has the key only when the hook has finished.
+API_BLOCKS = """
+secret "api" { path = "kv/api"  allow { user = "myapp" } }
+template {
+  destination = "/run/leasekeeper/out/api.key"
+  contents    = "{{ (secret `kv/data/api`).Data.data.password }}"
+  command     = "sleep 1; cp /run/leasekeeper/out/api.key /run/leasekeeper/loaded.key"
+}
+"""
 
 
-def test_leaked_key_is_replaced_and_its_certificate_revoked(reader):
-    def public_key(path):
-        return paste(reader, f"openssl pkey -in {path} -pubout")
+@pytest.fixture(scope="module")
+def host(scratch, pair, prefix):  # noqa: F811
+    with new_host(scratch, pair, prefix, LONG_ROLE) as host:
+        (host.reader.home / "server.py").write_text(SERVER)
+        store_new_key(host)
+        host.add(API_BLOCKS)
+        host.add_static_role()
+        yield host
 
+
+def store_new_key(host):
+    """The database plays the API's provider, so a key is an account there."""
+    number = next(KEYS)
+    host.database.sql(f"CREATE USER api{number} IDENTIFIED BY 'key-{number}'")
+    host.sh(f"vault kv put kv/api username=api{number} password=key-{number}")
+    return f"key-{number}"
+
+
+def revoke_key(host, key):
+    host.database.sql(f"DROP USER {key['username']}")
+
+
+def read_as(host, token, path):
+    return json.loads(host.sh(f"VAULT_TOKEN={token} vault read -format=json -field=data {path}"))
+
+
+@contextlib.contextmanager
+def server(host, secret, options="-overlap /"):
+    """Yield a function that sends a request to a server under `leasekeeper exec`."""
+    port, opener = free_port(), urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+    def get():
+        with opener.open(f"http://127.0.0.1:{port}/", timeout=60) as response:
+            return response.read().decode()
+
+    options += f" -relay PORT=127.0.0.1:{port} -env USERNAME={secret}.username -env PASSWORD={secret}.password"
+    with host.background(f"exec leasekeeper exec {options} -- {sys.executable} server.py") as job:
+        job.wait_for("the first response", lambda: host.reader.run(f"curl -sf http://127.0.0.1:{port}/").returncode == 0, 60)
+        yield get
+
+
+@contextlib.contextmanager
+def no_failed_request(get):
+    stop = threading.Event()
+
+    def send():
+        while not stop.wait(0.05):
+            get()
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        sender = pool.submit(send)
+        try:
+            yield
+        finally:
+            stop.set()
+            sender.result()
+
+
+def test_revoking_first_ends_the_leak_at_once_but_fails_requests(host):
+    leaked = [host.get("db"), json.loads(host.sh("vault read -format=json -field=data database/creds/notes"))]
+    revoke, replace = REVOKE_FIRST.split("\n", 1)
+    with server(host, "db") as get:
+        assert all(map(host.accepts, leaked))
+        host.sh(revoke)
+        assert not any(map(host.accepts, leaked))
+        with pytest.raises(OSError):
+            get()
+        host.sh(replace)
+        assert get() == host.get("db")["password"]
+
+
+def test_rotating_first_fails_no_request_but_misses_an_unknown_user(host):
+    leaked, unknown = host.get("db"), json.loads(host.sh("vault read -format=json -field=data database/creds/notes"))
+    with server(host, "db") as get, no_failed_request(get):
+        assert get() == leaked["password"]
+        host.sh(ROTATE_FIRST)
+        assert not host.accepts(leaked) and get() == host.get("db")["password"]
+    assert host.accepts(unknown)
+
+
+def test_static_password_survives_both_orders_but_not_its_own_commands(host):
+    leaked = host.get("migrate")
+    with server(host, "migrate", "-restart-delay 0") as get:
+        host.sh((REVOKE_FIRST + ROTATE_FIRST).replace(" db\n", " db migrate\n"))
+        assert host.accepts(leaked)
+        host.sh(STATIC_ROLE)
+        assert not host.accepts(leaked) and get() == host.get("migrate")["password"]
+
+
+def test_wait_ends_when_the_last_process_has_the_new_api_key(host):
+    home, leaked = host.reader.home, host.get("api")
+    keep = "exec leasekeeper exec -keep -env KEY=api.password -- sh -c 'touch started; exec sleep 600'"
+    with server(host, "api") as get, host.background(keep) as job, no_failed_request(get):
+        job.wait_for("the job to start", (home / "started").exists)
+        new = store_new_key(host)
+        with host.background(NEW_API_KEY) as answer:
+            answer.wait_for("the server to switch", lambda: get() == new)
+            host.sh("leasekeeper wait kv/api")
+            assert "older version" in host.reader.run("leasekeeper wait -strict -timeout 1s kv/api").stderr and answer.running()
+            job.stop()
+            assert answer.popen.wait(120) == 0, answer.tail()
+        revoke_key(host, leaked)
+        assert not host.accepts(leaked) and get() == new
+
+
+@pytest.mark.slow
+def test_new_api_key_outlasts_a_scheduled_rotation(host):
+    leaked = host.get("api")
+    with server(host, "api", "-overlap / -env DB_USER=db.username") as get, no_failed_request(get):
+        new = store_new_key(host)
+        host.sh(NEW_API_KEY)
+        assert (host.reader.home / "run/loaded.key").read_text() == new
+        revoke_key(host, leaked)
+        host.await_scheduled_rotation()
+        host.sh(ROTATE_FIRST)
+        assert not host.accepts(leaked) and get() == new
+
+
+def test_leaked_key_is_replaced_and_its_certificate_revoked(host):
     current, verify = "/run/leasekeeper/out/tls.pem", "openssl verify -CAfile notes-ca.pem"
-    paste(reader, f"cp {current} leaked.pem")
-    paste(reader, code("private key has leaked", "serial="))
-    wait_until("a new key", lambda: public_key(current) != public_key("leaked.pem"))
-    paste(reader, "vault read -field=certificate pki_int/cert/crl >crl.pem")
-    assert "certificate revoked" in reader.run(f"{verify} -crl_check -CRLfile crl.pem leaked.pem").stderr
-    paste(reader, f"{verify} -crl_check -CRLfile crl.pem {current}; {verify} leaked.pem")
+    host.sh(f"cp {current} leaked.pem")
+    host.sh(code_in(section_of(PAGE, "private key has leaked"), "serial="))
+    assert host.sh(f"openssl pkey -in {current} -pubout") != host.sh("openssl pkey -in leaked.pem -pubout")
+    host.sh("vault read -field=certificate pki_int/cert/crl >crl.pem")
+    assert "certificate revoked" in host.reader.run(f"{verify} -crl_check -CRLfile crl.pem leaked.pem").stderr
+    host.sh(f"{verify} -crl_check -CRLfile crl.pem {current}; {verify} leaked.pem")
 
 
-def test_unstored_certificate_is_revoked_by_its_content(reader):
-    paste(reader, "vault write pki_int/roles/unstored no_store=true key_type=ec max_ttl=1h")
-    issued = json.loads(paste(reader, "vault write -format=json pki_int/issue/unstored common_name=localhost"))["data"]
-    (reader.home / "old.pem").write_text(issued["certificate"])
-    assert "not found" in reader.run(f"vault write pki_int/revoke serial_number={issued['serial_number']}").stderr
-    assert "revoked" in paste(reader, "vault write pki_int/revoke " + code("private key has leaked", "certificate="))
+def test_unstored_certificate_is_revoked_by_its_content(host):
+    host.sh("vault write pki_int/roles/unstored no_store=true key_type=ec max_ttl=1h")
+    issued = json.loads(host.sh("vault write -format=json pki_int/issue/unstored common_name=localhost"))["data"]
+    (host.reader.home / "old.pem").write_text(issued["certificate"])
+    assert "not found" in host.reader.run(f"vault write pki_int/revoke serial_number={issued['serial_number']}").stderr
+    assert "revoked" in host.sh("vault write pki_int/revoke " + code_in(section_of(PAGE, "private key has leaked"), "certificate="))
+
+
+def test_nothing_that_a_stolen_secret_id_gave_keeps_working(host):
+    compromise, task = section_of(PAGE, "After a compromise"), "replace the secret ID"
+    login = "vault write -field=token auth/approle/login role_id=@etc/role-id secret_id=@stolen-id"
+    token = host.sh(f"cp secret-id stolen-id; {login}")
+    dynamic, static = read_as(host, token, "database/creds/notes"), read_as(host, token, "database/static-creds/migrate")
+    key = read_as(host, token, "kv/data/api")
+    stolen = [dynamic, static, key, host.get("db")]
+
+    accessor = host.sh(code(task, "vault write -field=secret_id_accessor").replace("FILE", "secret-id"))
+    host.sh(code(task, "# systemd"))
+    host.sh(code(task, "vault write auth/approle/role/notes/secret-id-accessor").replace("ACCESSOR", accessor))
+    assert "invalid" in host.reader.run(login).stderr
+    assert all(map(host.accepts, stolen)) and read_as(host, token, "kv/data/api")
+
+    (revoke_tokens,) = [block for block in blocks_in(compromise) if block.startswith("vault list")]
+    host.sh(revoke_tokens)
+    host.sh(code_in(compromise, "vault write -f").replace("NAME", "migrate"))
+    store_new_key(host)
+    revoke_key(host, key)
+    # As in a reader's shell, wait follows a rotate that reports a delay.
+    host.sh("set +e\n" + code_in(section_of(PAGE, "secret ID was stolen"), "leasekeeper relogin"))
+    assert "permission denied" in host.reader.run(f"VAULT_TOKEN={token} vault read kv/data/api").stderr
+    wait_until("Vault to drop the tokens' users", lambda: not any(map(host.accepts, stolen)))
+    assert all(host.accepts(host.get(name)) for name in ("db", "migrate", "api"))
+
+
+def test_person_has_a_database_user_until_they_leave(host):
+    policy = code("database session", "path ") + '\npath "auth/approle/role/notes/secret-id" { capabilities = ["update"] }'
+    host.sh(f"vault auth enable userpass; vault policy write people - <<'EOF'\n{policy}\nEOF")
+    alice, namesake = (host.sh(f"""vault write auth/userpass/users/{name} password=secret token_policies=people >&2
+        vault write -field=token auth/userpass/login/{name} password=secret""") for name in ("alice", "alice2"))
+    session = f"echo 'SELECT COUNT(*), USER() FROM notes' | {{ {code('database session', 'creds=')} }}"
+    user = host.sh(f"export VAULT_TOKEN={alice}\n{session}").split()[-1].partition("@")[0]
+    host.sh(f"VAULT_TOKEN={alice} vault write -f -field=secret_id auth/approle/role/notes/secret-id >secret-id")
+    host.sh("leasekeeper relogin; leasekeeper wait -strict")
+
+    delete, revoke = code_in(section_of(PAGE, "colleague leaves"), "vault delete").splitlines()
+    host.sh(delete)
+    assert user in host.users()
+    host.sh(revoke)
+    wait_until("the person's user to be dropped", lambda: user not in host.users())
+    host.sh(f"VAULT_TOKEN={namesake} vault token lookup")
+    assert host.accepts(host.get("db"))
+    host.sh("leasekeeper relogin; leasekeeper wait")
