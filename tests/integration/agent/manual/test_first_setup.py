@@ -21,8 +21,9 @@ def reader(scratch, pair, tmp_path_factory):
         yield reader
 
 
-def test_strict_health_is_silent(reader):
-    done = reader.run("leasekeeper health -strict")
+@pytest.mark.parametrize("command", ["wait", "health -strict"])
+def test_check_passes_silently(reader, command):
+    done = reader.run(f"leasekeeper {command}")
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 
