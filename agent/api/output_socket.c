@@ -6,6 +6,7 @@
 #include "agent/api/operator_socket.h"
 #include "agent/api/socket.h"
 #include "agent/api/socket_audit.h"
+#include "agent/api/socket_cut_off.h"
 #include "agent/store/health.h"
 #include "common/http/server/http_server.h"
 #include "common/loop/loop.h"
@@ -163,10 +164,9 @@ static void socket_troubles(void *self, struct health *h)
 
 static void socket_unfinished(void *self, json_t *list)
 {
-        cleanup_json json_t *lines = socket_cut_off_lines(((struct output_socket *)self)->cut_off);
+        const struct output_socket *o = self;
 
-        for (size_t i = 0; i < json_array_size(lines); i++)
-                unfinished_add(list, NULL, false, "%s", json_string_value(json_array_get(lines, i)));
+        socket_cut_off_unfinished(o->cut_off, list);
 }
 
 const struct output_kind output_socket = {

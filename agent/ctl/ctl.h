@@ -32,6 +32,7 @@ int ctl_call(const char *socket, const char *method, const char *path, struct ct
 /* Posts JSON that contains no secret, waits briefly for the response, and ignores its status. Return: 0, -errno. */
 int ctl_notify(const char *socket, const char *path, const char *json);
 void ctl_reply_done(struct ctl_reply *r);
+json_t *ctl_reply_json(const struct ctl_reply *r); /* new; NULL if the body is not JSON */
 /* type and data are borrowed; false ends the stream. Return: 0: fn ended it, else as ctl_call(), -EPIPE: the agent did. */
 typedef bool (*ctl_event_fn)(const char *type, const char *data, size_t len, void *arg);
 int ctl_stream(const char *socket, const char *path, ctl_event_fn fn, void *arg, struct ctl_reply *ret_refusal);
@@ -54,10 +55,6 @@ int ctl_write_lines(const char *text, size_t len); /* the same; control characte
 
 /* --- ctl_read.c --- */
 char *ctl_field_names(const struct json_text *data); /* new: "password, username" */
-
-/* --- ctl_rotate.c --- */
-json_t *ctl_reply_json(const struct ctl_reply *r); /* new; NULL if the body is not JSON */
-void ctl_pause(uint64_t took_usec);                /* between two requests for the status */
 
 /* --- ctl_find.c --- */
 /* Return: new: the default socket, or else the operators' socket of the only agent; NULL after printing why there is none. */

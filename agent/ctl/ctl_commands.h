@@ -6,7 +6,17 @@
 
 #include "agent/ctl/ctl.h"
 
-enum { OPTION_SOCKET = 1, OPTION_JSON, OPTION_USER, OPTION_PID, OPTION_NO_WAIT, OPTION_FORCE, OPTION_STRICT, OPTION_TIMEOUT, OPTION_IDS };
+enum {
+        OPTION_SOCKET = 1,
+        OPTION_JSON,
+        OPTION_USER,
+        OPTION_PID,
+        OPTION_NO_WAIT,
+        OPTION_FORCE,
+        OPTION_STRICT,
+        OPTION_TIMEOUT,
+        OPTION_IDS,
+};
 
 struct ctl_arguments {
         const char *socket;

@@ -117,8 +117,10 @@ static char *choose(const struct found_agent *agents, size_t len, bool is_defaul
 {
         if (len == 0) {
                 ctl_unreachable(CTL_DEFAULT_SOCKET, -ENOENT);
-                ctl_note("no operators' socket was found either; run this as root or as the agent's user. An agent "
-                         "with its own listener \"unix\" or state_dir logs its socket's path");
+                ctl_note(
+                        "no operators' socket was found either%s. An agent with its own listener \"unix\" or state_dir "
+                        "logs its socket's path",
+                        geteuid() == 0 ? "" : "; run this as root or as the agent's user");
         } else if (is_default_dead) {
                 ctl_note("%s: nothing is listening on this socket; start its agent, or choose another:",
                          CTL_DEFAULT_SOCKET);

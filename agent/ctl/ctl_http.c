@@ -197,3 +197,10 @@ int ctl_stream(const char *socket, const char *path, ctl_event_fn fn, void *arg,
         lk_conn_close(&c);
         return err;
 }
+
+json_t *ctl_reply_json(const struct ctl_reply *r)
+{
+        char error[128];
+
+        return secret_len(r->body) ? json_read(secret_bytes(r->body), secret_len(r->body), error, sizeof(error)) : NULL;
+}

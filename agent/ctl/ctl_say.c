@@ -182,10 +182,7 @@ int ctl_unreachable(const char *socket, int err)
  */
 int ctl_refused(const struct ctl_reply *r)
 {
-        char error[128];
-        cleanup_json json_t *body =
-                secret_len(r->body) ? json_read(secret_bytes(r->body), secret_len(r->body), error, sizeof(error))
-                                    : NULL;
+        cleanup_json json_t *body = ctl_reply_json(r);
         const json_t *errors = json_object_get(body, "errors");
         json_t *item;
         size_t i;

@@ -2,6 +2,7 @@
 #include "agent/ctl/ctl.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include "common/buf.h"
@@ -10,6 +11,11 @@
 #include "common/parse.h"
 
 #define LINES_MAX 20
+
+/* A pause lasts this many times as long as the poll before it, so the agent spends less than a tenth of its time on the polls. */
+#define PAUSE_FACTOR   12
+#define PAUSE_MIN_USEC (100 * USEC_PER_MSEC)
+#define PAUSE_MAX_USEC (2 * USEC_PER_SEC) /* A poll can also be slow because the agent is starting. */
 
 struct wait { /* Each JSON object is a set of its keys. */
         const char *socket;
@@ -26,7 +32,23 @@ static void add_names(json_t *set, const json_t *secrets)
                 json_object_set_new(set, json_str(json_array_get(secrets, i), "name"), json_true());
 }
 
-/* It is repeated at each poll, because a template can move to other secrets. Return: a name that selects nothing, or NULL. */
+/* Selects the secrets of a Vault path or a destination, which only the agent can resolve. Return: whether it has any. */
+static bool select_by_path(struct wait *w, const char *name)
+{
+        cleanup_buf struct buf path = BUF_INIT;
+        cleanup_json json_t *body = NULL;
+        struct ctl_reply r = {0};
+
+        buf_str(&path, "/agent/v1/explain/");
+        buf_percent(&path, name, "");
+        if (ctl_call(w->socket, "GET", buf_text(&path), &r) == 0 && r.status == 200)
+                body = ctl_reply_json(&r);
+        ctl_reply_done(&r);
+        add_names(w->selected, json_object_get(body, "secrets"));
+        return body != NULL;
+}
+
+/* Each poll repeats this, because a template can move to other secrets. Return: a name that has never selected any, or NULL. */
 static const char *select_secrets(struct wait *w, const json_t *status)
 {
         cleanup_json json_t *known = json_object();
@@ -35,21 +57,13 @@ static const char *select_secrets(struct wait *w, const json_t *status)
         add_names(known, json_object_get(status, "secrets"));
         add_names(known, json_object_get(status, "leaving_secrets"));
         for (char *const *name = w->names; *name; name++) {
-                cleanup_buf struct buf path = BUF_INIT;
-                cleanup_json json_t *body = NULL;
-                struct ctl_reply r = {0};
+                bool is_secret = json_object_get(known, *name) != NULL;
 
-                buf_str(&path, "/agent/v1/explain/");
-                buf_percent(&path, *name, "");
-                if (json_object_get(known, *name))
+                if (is_secret)
                         json_object_set_new(w->selected, *name, json_true());
-                else if (ctl_call(w->socket, "GET", buf_text(&path), &r) == 0 && r.status == 200)
-                        body = ctl_reply_json(&r);
-                ctl_reply_done(&r);
-                add_names(w->selected, json_object_get(body, "secrets"));
-                if (body || json_object_get(known, *name))
-                        json_object_set_new(w->found, *name, json_true());
-                if (!json_object_get(w->found, *name))
+                if (is_secret || select_by_path(w, *name))
+                        json_object_set_new_nocheck(w->found, *name, json_true());
+                else if (!json_object_get(w->found, *name))
                         unknown = *name;
         }
         return unknown;
@@ -68,12 +82,14 @@ static void collect(struct wait *w, const json_t *list, json_t *left)
 
         json_array_foreach (list, i, entry) {
                 const char *secret = json_str(entry, "secret"), *text = json_str(entry, "text");
+                bool is_selected = !secret || !w->selected || json_object_get(w->selected, secret);
                 bool is_old = json_flag(entry, "old");
 
-                if ((secret && w->selected && !json_object_get(w->selected, secret)) || (is_old && !w->is_strict))
+                if (!is_selected || (is_old && !w->is_strict))
                         continue;
                 json_object_set_new(left, text ? text : "?", json_true());
-                json_object_set_new(listed, secret, json_true());
+                if (secret)
+                        json_object_set_new(listed, secret, json_true());
                 is_in_use = is_in_use && is_old;
         }
         w->is_retiring = w->is_retiring || (is_in_use && json_object_size(left) > 0);
@@ -102,7 +118,7 @@ static int evaluate(struct wait *w, const struct ctl_reply *r, json_t *left)
         if (!status)
                 return ctl_refused(r);
         if (!list)
-                return ctl_fail("this agent cannot report what is unfinished; upgrade or restart it");
+                return ctl_fail("the running agent is too old for wait; upgrade it, or restart it if you have");
         unknown = w->is_retiring ? NULL : select_secrets(w, status);
         if (!unknown) {
                 collect(w, list, left);
@@ -138,18 +154,33 @@ static int time_out(json_t *left, const char *timeout)
         return CTL_FAILED;
 }
 
+static void pause_after(uint64_t began_usec, uint64_t deadline_usec)
+{
+        uint64_t now_usec = clock_monotonic_usec(), usec = PAUSE_FACTOR * (now_usec - began_usec);
+
+        if (usec < PAUSE_MIN_USEC)
+                usec = PAUSE_MIN_USEC;
+        if (usec > PAUSE_MAX_USEC)
+                usec = PAUSE_MAX_USEC;
+        if (now_usec + usec > deadline_usec)
+                usec = deadline_usec > now_usec ? deadline_usec - now_usec : 0;
+        (void)poll(NULL, 0, (int)((usec + USEC_PER_MSEC - 1) / USEC_PER_MSEC));
+}
+
 /* It evaluates the present state, not one request, so it also follows a signal, a restart or an earlier failed attempt. */
 static int poll_status(struct wait *w, uint64_t limit_usec, const char *timeout)
 {
         cleanup_json json_t *shown = json_object();
+        uint64_t start = clock_monotonic_usec();
+        uint64_t deadline = limit_usec < UINT64_MAX - start ? start + limit_usec : UINT64_MAX;
 
-        for (uint64_t start = clock_monotonic_usec();;) {
+        for (;;) {
                 uint64_t began = clock_monotonic_usec();
                 cleanup_json json_t *left = json_object();
                 struct ctl_reply r = {0};
                 int err = ctl_call(w->socket, "GET", "/agent/v1/status", &r);
                 int code = err < 0 ? CTL_DONE : evaluate(w, &r, left);
-                bool is_late = clock_monotonic_usec() - start >= limit_usec;
+                bool is_late = clock_monotonic_usec() >= deadline;
 
                 ctl_reply_done(&r);
                 if (err == -EACCES || (err < 0 && is_late))
@@ -162,7 +193,7 @@ static int poll_status(struct wait *w, uint64_t limit_usec, const char *timeout)
                         return time_out(left, timeout);
                 if (began - start >= USEC_PER_SEC && isatty(STDERR_FILENO))
                         print_new(left, shown, "waiting: ");
-                ctl_pause(clock_monotonic_usec() - began);
+                pause_after(began, deadline);
         }
 }
 
@@ -175,7 +206,7 @@ int ctl_wait(const char *socket, const char *timeout, bool is_strict, char *cons
 
         timeout = timeout ? timeout : "1m";
         if (parse_duration(timeout, &limit_usec) < 0)
-                return ctl_misuse("wait", "-timeout requires a duration, such as 2m");
+                return ctl_misuse("wait", "-timeout takes a duration such as 2m or 0, not %s", timeout);
         w.selected = *names ? json_object() : NULL;
         code = poll_status(&w, limit_usec, timeout);
         json_decref(w.selected);

@@ -6,7 +6,6 @@
 #include "agent/config/config_part.h"
 #include "agent/output/target.h"
 #include "agent/state/records.h"
-#include "agent/store/health.h"
 #include "common/mem.h"
 
 /* They start in this order. The targets hear of a new version first, so files are written before the socket announces it. */
@@ -105,44 +104,10 @@ void outputs_warn(const struct outputs *o, json_t *warnings)
                 restore_warn(o->targets, warnings);
 }
 
-/* An optional template that lacks a secret counts only while its file has an older version of another. */
-static bool is_blocked(const struct target *t)
-{
-        bool lacks_secret = false, is_stale = false;
-
-        for (const struct dependency *d = t->dependencies; d; d = d->next) {
-                lacks_secret = lacks_secret || d->is_missing;
-                is_stale = is_stale || (d->is_stale && d->is_in_file);
-        }
-        return t->delivery.state == DELIVERY_WAITING && lacks_secret && (t->is_required || is_stale);
-}
-
-static const char *work_of(const struct target *t)
-{
-        if (t->error)
-                return t->error;
-        if (t->is_queued || t->delivery.due_usec != USEC_NEVER)
-                return "not written yet";
-        if (is_blocked(t))
-                return "not written, because one of its secrets is missing";
-        delivery_foreach(a, &t->delivery) if (a->error) return a->error;
-        return delivery_status(&t->delivery) == ACTIONS_DONE ? NULL : "its command or hook has not finished";
-}
-
 void outputs_unfinished(const struct outputs *o, json_t *list)
 {
-        for (const struct target_group *g = o ? o->targets->groups : NULL; g; g = g->next) {
-                for (size_t i = 0; i < g->len; i++) {
-                        const struct target *t = g->items[i];
-                        const char *work = work_of(t);
-
-                        if (work && !t->dependencies)
-                                unfinished_add(list, NULL, false, "%s: %s", t->key, work);
-                        for (const struct dependency *d = work ? t->dependencies : NULL; d; d = d->next)
-                                unfinished_add(list, d->secret ? store_name(d->secret) : NULL, false, "%s: %s", t->key,
-                                               work);
-                }
-        }
+        if (o)
+                targets_unfinished(o->targets, list);
         for (size_t i = 0; o && i < array_len(kinds); i++)
                 if (kinds[i]->unfinished)
                         kinds[i]->unfinished(o->selves[i], list);

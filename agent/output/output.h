@@ -38,7 +38,7 @@ struct output_kind {
         bool (*is_current)(void *self);                                  /* is all written that the store holds? NULL: always */
         void (*warn)(void *self, json_t *warnings);                      /* what status tells operators and is no failure. NULL: nothing */
         void (*troubles)(void *self, struct health *h);                  /* reports each thing that fails now. NULL: nothing can */
-        void (*unfinished)(void *self, json_t *list);                    /* what its targets do not show. May be NULL. */
+        void (*unfinished)(void *self, json_t *list);                    /* Adds the work that is not a target's. May be NULL. */
         /* The agent is to end: so is its program. Return: does it live still? Then on_program_end() follows. NULL: there is none */
         bool (*leave)(void *self);
         void (*on_new_state_dir)(void *self); /* The state directory was lost and has been created again. May be NULL. */
@@ -60,7 +60,7 @@ void outputs_forget_saved(struct outputs *o); /* The state directory is new, so 
 bool outputs_are_current(const struct outputs *o);
 bool outputs_await_first_write(const struct outputs *o); /* A required file is queued, and no attempt to write it has ended. */
 void outputs_warn(const struct outputs *o, json_t *warnings);
-void outputs_unfinished(const struct outputs *o, json_t *list); /* See unfinished_add(). */
+void outputs_unfinished(const struct outputs *o, json_t *list); /* See unfinished.h. */
 void outputs_troubles(const struct outputs *o, struct health *h);
 bool outputs_leave(const struct outputs *o); /* as output_kind.leave */
 

@@ -1,7 +1,6 @@
 /* agent/store/health.c: what is wrong with the agent, put into words for one listener. */
 #include "agent/store/health.h"
 
-#include <stdarg.h>
 #include <string.h>
 
 #include "agent/config/config.h"
@@ -45,16 +44,6 @@ void health_of_agent(struct health *h, const char *part, const char *what, const
 {
         if (h)
                 add_line(h, mem_printf("%s: %s", part, h->tells_all ? detail : what));
-}
-
-void unfinished_add(json_t *list, const char *secret, bool is_old, const char *fmt, ...)
-{
-        va_list args;
-
-        va_start(args, fmt);
-        json_array_append_new(list, json_pack("{s:s?, s:b, s:o?}", "secret", secret, "old", is_old, "text",
-                                              json_vsprintf(fmt, args)));
-        va_end(args);
 }
 
 bool health_is_empty(const struct health *h)

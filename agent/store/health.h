@@ -9,7 +9,7 @@
 struct config_secret;
 struct policy_view;
 
-#define HEALTH_KINDS_MAX 8 /* of secrets' troubles */
+#define HEALTH_KINDS_MAX 16 /* of secrets' troubles */
 
 /*
  * All zero but for who listens; health_done() it. Operators hear everything. Others hear in fixed words what fails, the names of the
@@ -33,8 +33,5 @@ void health_of_agent(struct health *h, const char *part, const char *what, const
 bool health_is_empty(const struct health *h);
 json_t *health_reasons(struct health *h); /* new: a list of lines; h is as at first then */
 void health_done(struct health *h);
-
-/* Appends an entry of the status' list `unfinished`. secret is NULL for the whole agent. is_old: only a replaced version remains. */
-void unfinished_add(json_t *list, const char *secret, bool is_old, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 
 #endif
