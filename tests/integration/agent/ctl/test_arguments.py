@@ -51,3 +51,12 @@ def test_help_and_version_need_no_usable_socket():
     assert "Example:\n  leasekeeper rotate " in output(socket, "help", "rotate")
     assert "  rotate " in output(socket, "help") and "-no-wait" not in output(socket, "help")
     assert "-no-wait" in output(socket, "--help") and "LEASEKEEPER_SOCKET" in output(socket, "--help")
+
+
+@pytest.mark.parametrize("option", ["-h", "--help", "--version"])
+def test_option_of_a_program_without_the_separator_is_a_usage_error(option):
+    done = in_pipe("/none", "exec", "-env-all", "db", "mysqldump", option, "db")
+    assert (done.returncode, done.stdout) == (2, "")
+    assert "put -- before the program" in done.stderr
+    before_the_program = output("/none", "exec", "-env-all", "db", "-socket", "/none", "-keep", option, "mysqldump")
+    assert before_the_program == output("/none", "exec", option)
