@@ -88,7 +88,8 @@ def host(scratch, pair):
 
 @pytest.mark.root
 def test_one_agent_is_found_and_several_are_listed(host):
-    assert "no operators' socket was found" in host.find("status").stderr
+    assert "no operators' socket was found either. " in host.find("status").stderr
+    assert "was found either; run this as root" in host.find("status", user=host.scratch.ids.app).stderr
     first = host.agent(isolated=True).start()
     assert host.found_pid() == first.process.pid
     assert host.find("status", user=host.scratch.ids.app).returncode == 1
