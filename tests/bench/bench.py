@@ -1,7 +1,7 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
 bench.py [app] [agent] [templates] [certificates] [fetch] [delivery] [consumers] [newcomers] [rotation] [proxy] [python] [java]
-         [go] [restarts] [relay] [image] [previous] [instructions]
+         [go] [restarts] [relay] [image] [previous] [instructions] [wait]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say; the proxy's and the relay's throughput has at least
@@ -46,6 +46,7 @@ import relay_bench
 import report
 import restart_bench
 import template_bench
+import wait_bench
 
 FOLDER = os.path.join(TOP, "build", "bench")
 
@@ -108,7 +109,7 @@ MODULES = {"agent": agent_bench, "templates": template_bench, "certificates": ce
            "delivery": delivery_bench, "consumers": consumer_bench, "newcomers": growth_bench.NEWCOMERS,
            "rotation": growth_bench.ROTATION, "proxy": proxy_bench, "python": python_bench, "java": java_bench, "go": go_bench,
            "restarts": restart_bench, "relay": relay_bench, "image": image_bench, "previous": previous_bench,
-           "instructions": instruction_bench}
+           "instructions": instruction_bench, "wait": wait_bench.PART}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "agent/api/socket_cut_off.h"
 #include "agent/output/output.h"
 #include "agent/store/health.h"
 #include "common/clock.h"
@@ -285,6 +286,40 @@ static void only_a_former_watcher_that_keeps_asking_is_cut_off(void **state)
         buf_done(&in);
 }
 
+static void cut_off_consumers(struct socket_cut_off *c, const char *prefix, enum watch_state state)
+{
+        for (unsigned i = 0; i < 5000; i++) {
+                cleanup_free char *consumer = mem_printf("%s%u", prefix, i);
+
+                socket_cut_off_set(c, getuid(), consumer, "db", state);
+        }
+}
+
+static size_t line_count(struct socket_cut_off *c)
+{
+        cleanup_json json_t *lines = socket_cut_off_lines(c);
+
+        return json_object_size(lines);
+}
+
+static void ended_watches_leave_room_in_the_limited_list(void **state)
+{
+        struct socket_cut_off *c = socket_cut_off_new(NULL);
+
+        (void)state;
+        cut_off_consumers(c, "ended", WATCH_ENDED);
+        assert_int_equal(line_count(c), 0);
+        cut_off_consumers(c, "refused", WATCH_REFUSED);
+        assert_int_equal(line_count(c), 2000);
+        socket_cut_off_set(c, getuid(), "ended0", "db", WATCH_REFUSED);
+        assert_int_equal(line_count(c), 2001);
+        stepped_skip(611 * USEC_PER_SEC);
+        assert_int_equal(line_count(c), 0);
+        cut_off_consumers(c, "later", WATCH_LACKING);
+        assert_int_equal(line_count(c), 4000);
+        socket_cut_off_free(c);
+}
+
 static void slow_reader(void **state)
 {
         struct world *w = *state;
@@ -539,6 +574,7 @@ int main(void)
                 T(a_removed_secret_is_lost),
                 T(an_open_stream_is_cut_off_until_its_secret_returns),
                 T(only_a_former_watcher_that_keeps_asking_is_cut_off),
+                T(ended_watches_leave_room_in_the_limited_list),
                 T(slow_reader),
                 T(many_first_versions_go_out_as_fast_as_they_are_read),
                 T(a_right_taken_before_its_turn_closes_the_stream),

@@ -54,6 +54,12 @@ static int rotate(struct world *w, const char *socket)
         return ctl_rotate(socket, NULL, true);
 }
 
+static int wait_once(struct world *w, const char *socket)
+{
+        (void)w;
+        return ctl_wait(socket, "0", false, (char *[]){NULL});
+}
+
 static int get_field(struct world *w, const char *socket)
 {
         (void)w;
@@ -122,6 +128,11 @@ static const struct {
         {strict_health, HEAD("503", "34") "{\"status\":\"starting\",\"reasons\":[]}", CTL_FAILED, "starting\n", ""},
         {strict_health, HEAD("200", "2") "{}", CTL_FAILED, "", "HTTP status 200"},
         {strict_health, HEAD("429", "19") "{\"errors\":[\"busy\"]}", CTL_FAILED, "", "leasekeeper: busy\n"},
+        {wait_once, HEAD("200", "17") "{\"unfinished\":[]}", CTL_DONE, "", ""},
+        {wait_once, HEAD("200", "19") "{\"unfinished\":[{}]}", CTL_FAILED, "", "unfinished after 0:"},
+        {wait_once, HEAD("200", "14") "{\"secrets\":[]}", CTL_FAILED, "", "the running agent is too old for wait"},
+        {wait_once, HEAD("200", "3") "{x}", CTL_FAILED, "", "the agent returned HTTP status 200"},
+        {wait_once, HEAD("200", "9") "{}", CTL_FAILED, "", "the response is truncated"},
         {rotate, HEAD("200", "14") "{\"secrets\":{}}", CTL_FAILED, "", "the agent returned HTTP status 200"},
         {get_field, HEAD("200", "0"), CTL_FAILED, "", "db has no field password; it has: \n"},
         {get_field, HEAD("200", "10") "{\"data\":7}", CTL_FAILED, "", "db has no field password; it has: \n"},
