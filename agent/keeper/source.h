@@ -42,6 +42,7 @@ struct source_content {
         struct secret *envelope;  /* new: KV version 2: data with metadata; NULL */
         struct lease_grant grant; /* id and token are the caller's */
         uint64_t change_usec;     /* static: after that long Vault changes it (rule 11); 0: unknown */
+        bool has_schedule;        /* That change follows a rotation_schedule. */
         uint64_t ttl_usec;        /* static: the lifetime that the response states; 0: none */
         bool ttl_decides;         /* the value is not from KV, so it is fetched again by ttl_usec alone */
         bool expires;             /* the value stops working after ttl_usec, which is otherwise only advice */

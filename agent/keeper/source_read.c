@@ -65,6 +65,7 @@ static int read_answer(const struct source_answer *a, struct source_content *ret
         if (r < 0)
                 return r;
         ret->change_usec = ret->kind == KIND_STATIC ? change_usec(a->mount, reply->data) : 0;
+        ret->has_schedule = ret->change_usec > 0 && json_str(reply->data, "rotation_schedule");
         ret->data = copy(is_kv2 ? reply->inner_text : reply->data_text);
         ret->envelope = is_kv2 ? copy(reply->data_text) : NULL;
         return 0;

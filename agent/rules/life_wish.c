@@ -70,6 +70,7 @@ void life_match(struct life *l, bool outdated)
 /* How a request for the old ones failed says nothing about the new ones. */
 void life_on_parameters(struct life *l)
 {
+        l->first_read_usec = USEC_NEVER;
         l->mint_failing = false;
         l->mint_retry_usec = 0;
         backoff_reset(&l->mint_backoff);
