@@ -6,6 +6,7 @@
 #include "common/secret.h"
 
 #define RETRY_USEC (3600 * USEC_PER_SEC)
+#define LAG_USEC   (3 * USEC_PER_SEC) /* For this long, a standby may not know a new ID. */
 
 /* Steals missing_rule, which is NULL after a successful lookup. */
 static void report(struct secret_id_check *c, char *missing_rule)
@@ -53,7 +54,7 @@ static void on_secret_id(const struct vault_reply *reply, void *arg)
 
                 fail(c, reply, path, "update");
                 return;
-        } else if (c->expiry.end_usec == 0 || c->expiry.end_usec > now) {
+        } else if (c->next_usec > c->settled_usec && (c->expiry.end_usec == 0 || c->expiry.end_usec > now)) {
                 /* Vault does not know the ID. The lookup is repeated, because a standby may lag. */
                 c->expiry = (struct expiry){.end_usec = now, .due_usec = now};
         }
@@ -84,13 +85,14 @@ uint64_t secret_id_follow(struct secret_id_check *c, struct token *t)
         if (!id || !c->id || !secret_equal(id, c->id)) {
                 secret_id_done(c);
                 c->id = auth_secret_copy(id);
+                c->settled_usec = now + LAG_USEC;
         }
         if (!id || !t || !vault_link_is_open(c->link))
                 return USEC_NEVER;
         if (t != c->token || now >= c->next_usec) {
                 secret_id_cancel(c);
                 c->token = token_ref(t);
-                c->next_usec = now + RETRY_USEC;
+                c->next_usec = now < c->settled_usec ? c->settled_usec : now + RETRY_USEC;
                 vault_request_simple(&request, VAULT_TOKEN_LOOKUP); /* Its response names the role. */
                 c->call = vault_link_send(c->link, LINK_LOOK_UP, &request, t, 0, on_token, c);
         }

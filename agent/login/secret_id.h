@@ -15,6 +15,7 @@ struct secret_id_check { /* The owner sets the first four fields. */
         struct token *token;
         struct link_call *call;
         uint64_t next_usec; /* When the next lookup is due, on CLOCK_BOOTTIME. */
+        uint64_t settled_usec; /* A lookup that begins earlier does not prove the ID invalid, and is repeated then. */
         struct expiry expiry;
         char *missing_rule; /* The policy rule that a denied lookup needs. It is kept until a lookup succeeds. */
 };

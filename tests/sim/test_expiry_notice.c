@@ -348,6 +348,44 @@ static void secret_id_that_changed_during_a_restart_ends_the_warning(void **stat
         (void)state;
 }
 
+/* A reload repeats the lookup at once, while the standby still lags. */
+static void new_secret_id_that_a_standby_lacks_is_not_called_invalid(void **state)
+{
+        store_secret_id("first", 32 * DAY, 32 * DAY);
+        configure(IDLE);
+        world_run_for(HOUR);
+        world_file("secret-id", "second");
+        for (unsigned i = 0; i < 2; i++) {
+                world_signal(SIGHUP);
+                world_run_for(1);
+                assert_expiring("");
+        }
+        assert_true(world_asked(LOOKUP) >= 3);
+        world.secret_id = "second";
+        secret_id_ttl_s = 9 * DAY;
+        world_run_for(HOUR);
+        assert_expiring("");
+        world_run_for(8.5 * DAY);
+        assert_int_equal(count_warnings("the secret ID expires at"), 1);
+        (void)state;
+}
+
+static void unknown_secret_id_is_reported_after_a_second_lookup(void **state)
+{
+        store_secret_id("first", 0, 0);
+        configure(IDLE);
+        world_run_for(HOUR);
+        world_file("secret-id", "mistyped");
+        world_run_for(10);
+        assert_int_equal(count_warnings("has been invalid since"), 1);
+        world_run_for(HOUR / 2.0);
+        assert_int_equal(world_asked(LOOKUP), 3);
+        world_file("secret-id", "first");
+        world_run_for(10);
+        assert_expiring("");
+        (void)state;
+}
+
 static void denied_lookup_warns_daily_and_waits_for_a_reload(void **state)
 {
         world.token_s = HOUR;
@@ -468,6 +506,8 @@ int main(void)
                 world_test(earliest_node_is_held_for_a_day_or_until_a_reload),
                 world_test(secret_id_of_32_days_gets_three_days_from_one_lookup),
                 world_test(secret_id_that_changed_during_a_restart_ends_the_warning),
+                world_test(new_secret_id_that_a_standby_lacks_is_not_called_invalid),
+                world_test(unknown_secret_id_is_reported_after_a_second_lookup),
                 world_test(denied_lookup_warns_daily_and_waits_for_a_reload),
                 world_test(new_login_repeats_a_denied_lookup_and_logs_its_date),
                 world_test(reload_overtakes_a_denial_in_flight),
