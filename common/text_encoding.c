@@ -35,3 +35,13 @@ const char *text_encoding_problem(const char *bytes, size_t len)
                 return "is UTF-16; save it as ASCII or UTF-8";
         return NULL;
 }
+
+size_t text_encoding_mark_len(const char *bytes, size_t len)
+{
+        return len >= strlen(UTF8_BOM) && memcmp(bytes, UTF8_BOM, strlen(UTF8_BOM)) == 0 ? strlen(UTF8_BOM) : 0;
+}
+
+const char *text_encoding_pem_problem(const char *bytes, size_t len)
+{
+        return text_encoding_mark_len(bytes, len) > 0 ? NULL : text_encoding_problem(bytes, len);
+}

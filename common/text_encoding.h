@@ -15,5 +15,8 @@ const char *text_encoding_wide(const char *text, size_t len);
 
 /* Returns a static message that follows the file's name and says what to do, or NULL if the start of the file looks right. */
 const char *text_encoding_problem(const char *bytes, size_t len);
+/* The same, but it accepts a UTF-8 byte order mark, which OpenSSL skips at the start of a PEM file. */
+const char *text_encoding_pem_problem(const char *bytes, size_t len);
+size_t text_encoding_mark_len(const char *bytes, size_t len); /* The length of a leading UTF-8 byte order mark, or 0. */
 
 #endif

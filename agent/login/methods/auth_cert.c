@@ -43,10 +43,9 @@ static char *first_certificate(const struct secret *pem)
 static int read_file(const char *path, struct secret **ret_pem, char **ret_error)
 {
         int r = secret_read_file(path, PEM_MAX, ret_pem);
-        const char *encoding = r < 0 ? NULL : text_encoding_problem(secret_bytes(*ret_pem), secret_len(*ret_pem));
+        const char *encoding = r < 0 ? NULL : text_encoding_pem_problem(secret_bytes(*ret_pem), secret_len(*ret_pem));
 
-        /* OpenSSL skips a UTF-8 byte order mark. */
-        if (encoding && secret_bytes(*ret_pem)[0] != '\xef') {
+        if (encoding) {
                 *ret_error = mem_printf("%s: %s", path, encoding);
                 return -EILSEQ;
         }
@@ -80,8 +79,11 @@ static int read_pair(const struct config_auth *config, struct auth_credentials *
         pair = secret_new(2 * PEM_MAX + 1);
         secret_append(pair, secret_bytes(chain), secret_len(chain));
         if (!secret_equal(chain, key)) { /* One PEM file may hold both. */
+                /* OpenSSL skips a byte order mark only at the start of its input. */
+                size_t mark = text_encoding_mark_len(secret_bytes(key), secret_len(key));
+
                 secret_append_str(pair, "\n");
-                secret_append(pair, secret_bytes(key), secret_len(key));
+                secret_append(pair, secret_bytes(key) + mark, secret_len(key) - mark);
         }
         if (c->kept && secret_equal(c->kept, pair))
                 return 0;

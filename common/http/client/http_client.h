@@ -83,6 +83,7 @@ typedef void (*http_reply_fn)(const struct http_client_reply *reply, void *arg);
 /* Gives curl and OpenSSL allocators that wipe: without them three copies of a fetched password stay in freed memory. Once, first in main(),
  * before any other call into either. 0; -EALREADY: OpenSSL was used before; -EIO: curl cannot start */
 int http_client_setup(void);
+char *http_client_check_library(void); /* NULL, or new: why no client can work with this libcurl. */
 /* What http_client_new() would refuse, without a client: NULL, or new: what is wrong, naming the file or the address */
 char *http_client_check(const struct http_client_config *config);
 /* new; NULL: ret_error (new) says what is wrong (unreadable CA file, bad address) and names the file */

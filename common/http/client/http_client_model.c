@@ -98,7 +98,7 @@ static char *check_file(const char *what, const char *path, const char *wanted)
         r = secret_read_file(path, PEM_MAX, &content);
         if (r < 0)
                 return mem_printf("%s %s: %s", what, path, r == -EMSGSIZE ? "is larger than 4 MiB" : strerror(-r));
-        encoding = text_encoding_problem(secret_bytes(content), secret_len(content));
+        encoding = text_encoding_pem_problem(secret_bytes(content), secret_len(content));
         if (encoding)
                 return mem_printf("%s %s: %s", what, path, encoding);
         if (!memmem(secret_bytes(content), secret_len(content), wanted, strlen(wanted)))
@@ -496,6 +496,19 @@ void http_client_model_done(struct http_client_model *m)
         mem_free(m->base);
         mem_free(m->host);
         *m = (struct http_client_model){0};
+}
+
+char *http_client_check_library(void)
+{
+        CURL *easy = curl_easy_init();
+        bool is_usable = !easy || curl_easy_setopt(easy, CURLOPT_SSL_CTX_FUNCTION, on_curl_tls) == CURLE_OK;
+        const char *tls = curl_version_info(CURLVERSION_NOW)->ssl_version;
+
+        curl_easy_cleanup(easy);
+        if (is_usable)
+                return NULL;
+        return mem_printf("libcurl uses %s instead of OpenSSL; build the agent with a libcurl that uses OpenSSL",
+                          tls ? tls : "no TLS library");
 }
 
 char *http_client_check(const struct http_client_config *config)

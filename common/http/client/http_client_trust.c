@@ -242,7 +242,7 @@ static size_t line_of(const char *text, const char *at)
 static char *parse_source(const struct source *s, STACK_OF(X509) * certs)
 {
         const char *text = secret_bytes(s->text), *end = text + secret_len(s->text);
-        const char *encoding = text_encoding_problem(text, secret_len(s->text));
+        const char *encoding = text_encoding_pem_problem(text, secret_len(s->text));
         int before = sk_X509_num(certs);
 
         if (encoding)

@@ -1,8 +1,10 @@
 """Login methods on the real server: wrong credentials, a changed file, renewals, the end at max_ttl, nothing left behind."""
 
+import codecs
 import mmap
 import os
 import re
+from pathlib import Path
 
 import pytest
 
@@ -142,6 +144,23 @@ def test_cert_leaves_nothing_of_a_replaced_key(stand):
     wait_until("its key to leave the state", lambda: needle not in read_bytes(os.path.join(agent.state, "tokens.json")))
     wait_until("its key to be wiped", lambda: needle not in memory(agent.process.pid), 30, 0.5)
     assert needle not in read_bytes(agent.log_file)
+
+
+@pytest.mark.parametrize("block", ["method", "vault"])
+def test_cert_key_and_ca_may_begin_with_a_byte_order_mark(stand, block):
+    method, agent, made = make(stand, Cert)
+    method.put(agent, method.good())
+    path, env = os.path.join(agent.conf, "credential"), {}
+    agent.write_ca(agent.ca_file)  # The original is shared with other tests.
+    for file in map(Path, (path, f"{path}-key", agent.ca_file)):
+        file.write_bytes(codecs.BOM_UTF8 + file.read_bytes())
+    if block == "vault":
+        agent.config.method = f'method "cert" {{ mount_path = "auth/{method.mount}" }}'
+        env = {"VAULT_CLIENT_CERT": path, "VAULT_CLIENT_KEY": f"{path}-key"}
+    agent.write_config()
+    agent.launch(env=env)
+    agent.wait_ready()
+    assert logins(made, method) == 1
 
 
 def test_cert_lives_on(stand):
