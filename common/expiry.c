@@ -3,10 +3,15 @@
 
 #include <openssl/err.h>
 #include <openssl/x509.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "common/clock.h"
+#include "common/utf8.h"
 
-#define DAY_USEC (86400 * USEC_PER_SEC)
+#define DAY_USEC  (86400 * USEC_PER_SEC)
+#define CUT_MARK  "..."
+#define PIECE_MAX sizeof("\\00\\00\\00\\00")
 
 /* Whatever lasts a week or less is renewed by a program, so it gets no notice. */
 struct expiry expiry_plan(uint64_t begin_usec, uint64_t end_usec)
@@ -26,6 +31,57 @@ static uint64_t usec_of(const ASN1_TIME *t)
         return ASN1_TIME_to_tm(t, &tm) && tm.tm_year >= 70 ? (uint64_t)timegm(&tm) * USEC_PER_SEC : 0;
 }
 
+/* Control characters, line separators, and characters that are invisible or change the direction of text could disguise a name. */
+static bool is_printable(const unsigned char *text, size_t size)
+{
+        static const uint32_t hidden[][2] = {{0, 0x1f},        {0x7f, 0x9f},     {0x61c, 0x61c},  {0x200b, 0x200f},
+                                             {0x2028, 0x202e}, {0x2060, 0x206f}, {0xfeff, 0xfeff}};
+        uint32_t c = size == 1 ? text[0] : text[0] & (0x7fU >> size);
+
+        for (size_t i = 1; i < size; i++)
+                c = c << 6 | (text[i] & 0x3fU);
+        for (size_t i = 0; i < sizeof(hidden) / sizeof(hidden[0]); i++)
+                if (c >= hidden[i][0] && c <= hidden[i][1])
+                        return false;
+        return true;
+}
+
+/* Prints the first character, or one of OpenSSL's escapes, which a cut must not split. Return: how many bytes it has in `text`. */
+static size_t print_piece(const char *text, size_t len, char ret_piece[PIECE_MAX])
+{
+        size_t size = utf8_one(text, len);
+        bool is_shown = size > 0 && is_printable((const unsigned char *)text, size);
+
+        if (text[0] == '\\' && len >= 2)
+                size = len >= 3 && OPENSSL_hexchar2int((unsigned char)text[1]) >= 0 ? 3 : 2;
+        if (size == 0)
+                size = 1;
+        if (is_shown)
+                snprintf(ret_piece, PIECE_MAX, "%.*s", (int)size, text);
+        for (size_t i = 0; !is_shown && i < size; i++)
+                snprintf(ret_piece + 3 * i, PIECE_MAX - 3 * i, "\\%02X", (unsigned char)text[i]);
+        return size;
+}
+
+static void set_subject(struct expiry *e, const char *text, size_t len)
+{
+        size_t used = 0, cut = 0;
+
+        for (size_t at = 0; at < len;) {
+                char piece[PIECE_MAX];
+
+                at += print_piece(text + at, len - at, piece);
+                if (used + strlen(piece) >= sizeof(e->subject)) {
+                        memcpy(e->subject + cut, CUT_MARK, sizeof(CUT_MARK));
+                        return;
+                }
+                memcpy(e->subject + used, piece, strlen(piece) + 1);
+                used += strlen(piece);
+                if (used + sizeof(CUT_MARK) <= sizeof(e->subject))
+                        cut = used;
+        }
+}
+
 struct expiry expiry_read(const X509 *cert)
 {
         struct expiry e;
@@ -36,8 +92,13 @@ struct expiry expiry_read(const X509 *cert)
         (void)ERR_set_mark(); /* An error that stayed in the queue would fail the TLS connection. */
         e = expiry_plan(usec_of(X509_get0_notBefore(cert)), usec_of(X509_get0_notAfter(cert)));
         text = BIO_new(BIO_s_mem());
-        if (text && X509_NAME_print_ex(text, X509_get_subject_name(cert), 0, XN_FLAG_RFC2253) > 0)
-                (void)BIO_read(text, e.subject, sizeof(e.subject) - 1);
+        if (text &&
+            X509_NAME_print_ex(text, X509_get_subject_name(cert), 0, XN_FLAG_RFC2253 & ~ASN1_STRFLGS_ESC_MSB) > 0) {
+                char *name = NULL;
+                long len = BIO_get_mem_data(text, &name);
+
+                set_subject(&e, name, (size_t)len);
+        }
         BIO_free(text);
         (void)ERR_pop_to_mark();
         return e;

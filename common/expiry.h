@@ -10,7 +10,7 @@ struct x509_st; /* X509 */
 struct expiry {
         uint64_t end_usec;            /* 0: no date is known. */
         uint64_t due_usec, warn_usec; /* When an operator must have replaced it, or USEC_NEVER; when the warning begins. */
-        char subject[128];            /* Printable ASCII, possibly cut short. */
+        char subject[128];            /* Printable UTF-8. It ends in "..." if it was cut short. */
 };
 
 struct expiry expiry_plan(uint64_t begin_usec, uint64_t end_usec);
