@@ -92,6 +92,21 @@ void place_warn_not_in_place(const char *name)
                  name);
 }
 
+/* Each file is named once, because a hook may set its ACL again after every write. */
+void place_check_acl(const char *name, const char *path, const struct fs_acl *before)
+{
+        static json_t *named;
+
+        if (!before || json_object_get(named, name) || !fs_acl_is_lost(before, path))
+                return;
+        if (!named)
+                named = json_object();
+        json_object_set_new_nocheck(named, name, json_true());
+        log_warn("%s: this write lost an entry of its ACL; unless a hook sets the entry again, use a "
+                 "directory with a default ACL, and set perms with group bits",
+                 name);
+}
+
 /* The link rule may refuse the directory and still allow the file, so a failure to open it only rules out a replacement. */
 static int write_file(const struct place *p, const struct fs_file *file, struct place_receipt *ret_receipt,
                       char **ret_error)
@@ -216,6 +231,7 @@ static bool close_to_others(const struct place *p, const struct fs_file *files, 
 int place_write(const struct place *p, const struct fs_file *files, size_t len, struct place_receipt *ret_receipt,
                 char **ret_error)
 {
+        cleanup_free struct fs_acl *acl = fs_acl_read(p->path);
         bool was_open = p->keeps_mode && close_to_others(p, files, len);
         int err = write_content(p, files, len, ret_receipt, ret_error);
 
@@ -226,6 +242,8 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
                 if (err == 0)
                         err = write_content(p, files, len, ret_receipt, ret_error);
         }
+        if (err == 0)
+                place_check_acl(p->path, p->path, acl);
         if (err == -EPERM)
                 *ret_error = place_explain_owner(&p->owner);
         return err == PLACE_SAME && was_open ? 0 : err;

@@ -10,6 +10,7 @@
 #include "agent/output/place.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
+#include "common/mem.h"
 
 #define FIGHT_USEC    (30 * USEC_PER_SEC) /* how long a restarted program usually takes to change its file */
 #define WAIT_MAX_USEC (3600 * USEC_PER_SEC)
@@ -61,6 +62,9 @@ static void remember(struct target *t, uint64_t stamp, const struct fs_owner *ow
                 return;
         t->owner = *owner;
         t->has_owner = true;
+        t->acl = mem_free(t->acl);
+        if (t->group->kind->inherits_mode && (owner->mode & S_IRWXG))
+                t->acl = fs_acl_read(target_name(t));
 }
 
 static void accept_file(struct target *t)
@@ -115,9 +119,25 @@ static void back_off(struct target *t)
                 t->restore_waits++;
 }
 
+/* Return: the name of a secret that is in the file but has no version now, as after it expired in an outage; or NULL. */
+static const char *unavailable_secret(const struct target *t)
+{
+        for (const struct dependency *d = t->dependencies; d; d = d->next)
+                if (d->is_in_file && d->secret && !store_current(d->secret))
+                        return store_name(d->secret);
+        return NULL;
+}
+
 static void plan_restore(struct target *t, const struct sight *s)
 {
-        log_info("%s: restoring %s", target_name(t), s->is_missing ? "a missing file" : "a file that was changed");
+        const char *secret = unavailable_secret(t);
+
+        if (secret)
+                log_info("%s: the file %s, and cannot be restored until the secret %s is available", target_name(t),
+                         s->is_missing ? "is missing" : "was changed", secret);
+        else
+                log_info("%s: restoring %s", target_name(t),
+                         s->is_missing ? "a missing file" : "a file that was changed");
         t->restore = RESTORE_DUE;
         delivery_on_change(&t->delivery, clock_boottime_usec(), 0, 0);
 }

@@ -295,6 +295,7 @@ static void target_free(struct target *t, bool is_removed)
         loop_timer_free(t->timer);
         json_decref(t->held);
         mem_free(t->error);
+        mem_free(t->acl);
         mem_free(t->key);
         mem_free(t);
 }

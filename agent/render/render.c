@@ -98,6 +98,7 @@ static void write_output(struct render *r, const struct secret *output, const st
                                       .owner = {c->uid, c->gid, c->mode},
                                       .create_folders = c->create_folders,
                                       .last = r->target.has_owner ? &r->target.owner : NULL,
+                                      .last_acl = r->target.acl,
                                       .is_restore = r->target.restore == RESTORE_DUE,
                                       .in_place = c->in_place,
                                       .backup = c->backup};

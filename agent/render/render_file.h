@@ -13,7 +13,8 @@ struct render_file {
         const char *path;
         struct fs_owner owner; /* each that is -1: as the old file's; without one the agent's, 0644 */
         const struct fs_owner *last; /* of the file when it was last intact: it stands in for a deleted one. May be NULL */
-        bool is_restore;             /* It also stands in for the file that is there, which somebody else has written. */
+        const struct fs_acl *last_acl; /* The ACL that goes with `last`. May be NULL. */
+        bool is_restore;             /* `last` also stands in for the file that is there, which somebody else has written. */
         bool create_folders, backup, append, in_place;
         bool is_write_to_file; /* A link is followed if the link rule allows it, and another mode counts as a change. */
 };

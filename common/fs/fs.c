@@ -201,16 +201,27 @@ static int write_all(int fd, const char *bytes, size_t len)
  * The group comes first, because a mode with group bits must not apply to the old group. Another user comes last, because a process
  * that has only CAP_CHOWN cannot change the mode of a file that it has given away.
  */
-int fs_set_owner(int fd, const struct fs_owner *owner, bool is_sticky)
+static int set_owner(int fd, const struct fs_owner *owner, const struct fs_limit *limit, bool is_sticky)
 {
         bool gives_away = owner->uid != (uid_t)-1 && owner->uid != geteuid();
         uid_t first = gives_away ? (uid_t)-1 : owner->uid;
+        mode_t mode = owner->mode & 0777;
+        struct stat st;
 
         if ((first != (uid_t)-1 || owner->gid != (gid_t)-1) && fchown(fd, first, owner->gid) < 0)
                 return -errno;
-        if (fchmod(fd, (owner->mode & 0777) | (is_sticky ? S_ISVTX : 0)) < 0)
+        if (limit && fstat(fd, &st) < 0)
+                return -errno;
+        if (limit)
+                mode = fs_limit_mode(fd, st.st_gid, owner, limit);
+        if (fchmod(fd, mode | (is_sticky ? S_ISVTX : 0)) < 0)
                 return -errno;
         return gives_away && fchown(fd, owner->uid, (gid_t)-1) < 0 ? -errno : 0;
+}
+
+int fs_set_owner(int fd, const struct fs_owner *owner, bool is_sticky)
+{
+        return set_owner(fd, owner, NULL, is_sticky);
 }
 
 void fs_take_back(int folder_fd, const char *name)
@@ -245,7 +256,7 @@ static int write_new(const struct fs_place *place, const char *name, const void 
                 return -errno;
         r = write_all(fd, bytes, len);
         if (r == 0)
-                r = fs_set_owner(fd, owner, false);
+                r = set_owner(fd, owner, place->limit, false);
         if (r == 0 && !place->is_memory && fsync(fd) < 0)
                 r = -errno;
         if (r == 0 && ret_st && fstat(fd, ret_st) < 0)
@@ -290,17 +301,19 @@ static int replace(struct fs_place place, const void *bytes, size_t len, const s
         return r;
 }
 
-int fs_write_whole_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner)
+int fs_write_limited(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner,
+                     const struct fs_limit *limit)
 {
         struct fs_place place = FS_PLACE_NONE;
         int r = how & FS_FOLLOW ? fs_place_follow(path, &place) : fs_place_open(path, &place);
 
+        place.limit = limit;
         return r < 0 ? r : replace(place, bytes, len, owner);
 }
 
 int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
 {
-        return fs_write_whole_via(path, 0, bytes, len, owner);
+        return fs_write_limited(path, 0, bytes, len, owner, NULL);
 }
 
 int fs_write_reserved(const char *path, const void *bytes, size_t len)
@@ -332,7 +345,8 @@ static int open_to_overwrite(const char *path, unsigned how, const struct fs_own
 }
 
 /* Whoever owns the file can read it through an old descriptor, so a planted one is not used. */
-static int open_and_set_owner(const char *path, unsigned how, const struct fs_owner *owner)
+static int open_and_set_owner(const char *path, unsigned how, const struct fs_owner *owner,
+                              const struct fs_limit *limit)
 {
         struct stat st;
         int r = 0, fd = open_to_overwrite(path, how, owner, &st);
@@ -342,7 +356,7 @@ static int open_and_set_owner(const char *path, unsigned how, const struct fs_ow
         if (!fs_is_trusted(st.st_uid) && st.st_uid != owner->uid)
                 r = -EPERM;
         else if (owner->mode != FS_MODE_LEAVE && !is_owned(&st, owner))
-                r = fs_set_owner(fd, owner, false);
+                r = set_owner(fd, owner, limit, false);
         if (r < 0)
                 close(fd);
         return r < 0 ? r : fd;
@@ -352,7 +366,7 @@ static int open_and_set_owner(const char *path, unsigned how, const struct fs_ow
  * The file is returned before anything is written, also if it cannot be opened or the path has meanwhile come to name another file.
  * A crash in between leaves the old content with this user as its owner, which the next write corrects.
  */
-static int open_given_away(const char *path, unsigned how, const struct fs_owner *owner)
+static int open_given_away(const char *path, unsigned how, const struct fs_owner *owner, const struct fs_limit *limit)
 {
         struct stat st;
         int fd = -EPERM, taken = fs_open(path, O_PATH, how, &st);
@@ -361,7 +375,7 @@ static int open_given_away(const char *path, unsigned how, const struct fs_owner
                 return taken;
         if (st.st_uid == owner->uid && st.st_nlink == 1 &&
             fchownat(taken, "", geteuid(), (gid_t)-1, AT_EMPTY_PATH) == 0) {
-                fd = open_and_set_owner(path, how, owner);
+                fd = open_and_set_owner(path, how, owner, limit);
                 (void)!fchownat(taken, "", owner->uid, (gid_t)-1, AT_EMPTY_PATH);
         }
         close(taken);
@@ -369,12 +383,13 @@ static int open_given_away(const char *path, unsigned how, const struct fs_owner
 }
 
 /* Space is reserved first. */
-int fs_overwrite_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner)
+int fs_overwrite_limited(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner,
+                         const struct fs_limit *limit)
 {
-        int r = 0, fd = open_and_set_owner(path, how, owner);
+        int r = 0, fd = open_and_set_owner(path, how, owner, limit);
 
         if ((fd == -EACCES || fd == -EPERM) && (how & FS_TAKE_BACK))
-                fd = open_given_away(path, how, owner);
+                fd = open_given_away(path, how, owner, limit);
         if (fd < 0)
                 return FS_NOT_OVERWRITTEN;
         if (len > 0 && fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)len) < 0 && (errno == ENOSPC || errno == EDQUOT))
@@ -385,6 +400,11 @@ int fs_overwrite_via(const char *path, unsigned how, const void *bytes, size_t l
                 r = -errno;
         close(fd);
         return r;
+}
+
+int fs_overwrite_via(const char *path, unsigned how, const void *bytes, size_t len, const struct fs_owner *owner)
+{
+        return fs_overwrite_limited(path, how, bytes, len, owner, NULL);
 }
 
 int fs_overwrite(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)

@@ -22,7 +22,7 @@ struct acl {
         struct posix_acl_xattr_entry entries[ENTRIES_MAX];
 };
 
-static bool is_member(uid_t user, gid_t group)
+bool fs_is_member(uid_t user, gid_t group)
 {
         struct passwd account, *found = NULL;
         char strings[ACCOUNT_MAX];
@@ -42,7 +42,7 @@ static bool is_member(uid_t user, gid_t group)
 static int read_acl(int fd, const struct stat *st, struct acl *ret_acl)
 {
         int r, readable = S_ISDIR(st->st_mode) ? openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC) : fd;
-        ssize_t len = readable < 0 ? -1 : fgetxattr(readable, "system.posix_acl_access", ret_acl, sizeof(*ret_acl));
+        ssize_t len = readable < 0 ? -1 : fgetxattr(readable, FS_ACL_ATTRIBUTE, ret_acl, sizeof(*ret_acl));
 
         r = len < 0 ? -errno : (int)((size_t)len / sizeof(ret_acl->entries[0]));
         if (readable >= 0 && readable != fd)
@@ -63,15 +63,15 @@ bool fs_permits(int fd, const struct stat *st, uid_t user, mode_t access)
         if (len < 0) /* A directory such as one with mode 0711 does not show its ACL to an unprivileged agent. */
                 return len == -EACCES && others_may && group_may;
         if (len == 0)
-                return others_may != group_may && is_member(user, st->st_gid) ? group_may : others_may;
+                return others_may != group_may && fs_is_member(user, st->st_gid) ? group_may : others_may;
         for (int i = 0; i < len; i++) {
                 unsigned tag = le16toh(acl.entries[i].e_tag), id = le32toh(acl.entries[i].e_id);
                 bool is_granted = group_may && (le16toh(acl.entries[i].e_perm) & access) == access;
 
                 if (tag == ACL_USER && id == user && user != (uid_t)-1)
                         return is_granted;
-                if ((tag == ACL_GROUP && is_member(user, id)) ||
-                    (tag == ACL_GROUP_OBJ && is_member(user, st->st_gid))) {
+                if ((tag == ACL_GROUP && fs_is_member(user, id)) ||
+                    (tag == ACL_GROUP_OBJ && fs_is_member(user, st->st_gid))) {
                         if (is_granted)
                                 return true;
                         others_may = false;
