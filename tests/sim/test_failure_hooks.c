@@ -161,6 +161,18 @@ static void hook_runs_if_the_first_request_after_an_outage_is_refused(void **sta
         (void)state;
 }
 
+static void outage_does_not_repeat_the_hook_of_a_lasting_failure(void **state)
+{
+        begin_slow_outage(LEASE);
+        assert_next_failure_runs_every_hook(DB);
+        world.node[1].hangs = true;
+        world_run_for(120);
+        world.node[1].hangs = false;
+        world_run_for(600);
+        assert_int_equal(programs['f'].runs, CROWD);
+        (void)state;
+}
+
 static void each_lease_that_expires_in_a_slow_outage_runs_its_hook_once(void **state)
 {
         begin_slow_outage(LEASE);
@@ -193,6 +205,7 @@ int main(void)
                 T(hook_does_not_run_if_a_new_login_repairs_the_loss),
                 T(error_of_an_unsent_lookup_ends_with_the_outage),
                 T(hook_runs_if_the_first_request_after_an_outage_is_refused),
+                T(outage_does_not_repeat_the_hook_of_a_lasting_failure),
                 T(each_lease_that_expires_in_a_slow_outage_runs_its_hook_once),
                 T(unsent_check_of_a_served_certificate_is_not_a_failure),
         };
