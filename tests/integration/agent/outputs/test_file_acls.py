@@ -73,6 +73,10 @@ class Site:
         self.blocks.append(f'template {{\n destination = "{path}"\n contents = "{VALUE}"\n {keys}\n}}\n')
         return path
 
+    def secret(self, file, directory, keys=""):
+        outputs = f'file "{file}" {{ {keys} }}\n directory "{directory}" {{ {keys} }}'
+        self.blocks.append(f'secret "app" {{\n path = "kv/app"\n refresh = "1s"\n {outputs}\n}}\n')
+
     def start(self, *paths):
         self.vault.model.kv["kv/app"] = {"p": "first"}
         self.agent.configure('template_config { static_secret_render_interval = "1s" }\n' + "".join(self.blocks)).launch()
@@ -91,7 +95,8 @@ class Site:
         found = {path: set() for path in paths}
         for name, (uid, gid) in self.people.items():
             script = f'for file; do if test {test} "$file"; then echo "$file"; fi; done'
-            passed = subprocess.check_output(["sh", "-c", script, "sh", *paths], user=uid, group=gid, extra_groups=[], text=True, cwd="/")
+            passed = subprocess.check_output(["sh", "-c", script, "sh", *paths], user=uid, group=gid, extra_groups=[],
+                                             text=True, cwd="/")
             for path in paths:
                 if str(path) in passed.splitlines():
                     found[path].add(name)
@@ -168,7 +173,7 @@ def test_configured_mode_decides_for_every_kind_of_output(site):
     site.template(template, 'perms = "0640"\n backup = true')
     call = f"{{{{ (secret `kv/app`).Data.p | writeToFile `{written}` `` `` `0600` }}}}done"
     site.blocks.append(f'template {{\n destination = "{site.top}/done"\n contents = "{call}"\n}}\n')
-    site.blocks.append(f'secret "app" {{\n path = "kv/app"\n refresh = "1s"\n file "{block}" {{ }}\n directory "{directory}" {{ }}\n}}\n')
+    site.secret(block, directory)
     expected = {block: "", written: "", directory / "p": "", template: "staff banned"}
     site.start(*expected)
     site.assert_readers(expected | backups({template: ""}))
@@ -218,7 +223,8 @@ def test_group_that_cannot_be_kept_does_not_pass_its_access_to_the_agents_group(
     everybody = " ".join(site.people)
     cases = {"plain": Case("u::6 g::4 o::0", ""), "public": Case("u::6 g::4 o::4", everybody), "default": TEMPLATES["default"],
              "named": Case(f"u::6 g::4 g:{site.agent.uid}:4 m::4 o::0", "colleague")}
-    expected = {site.template(site.file(name, case._replace(gid=FOREIGN)), "backup = true"): case.readers for name, case in cases.items()}
+    expected = {site.template(site.file(name, case._replace(gid=FOREIGN)), "backup = true"): case.readers
+                for name, case in cases.items()}
     configured = site.template(site.file("configured", Case("u::6 g::4 o::0", "", gid=FOREIGN)), f'group = "{STAFF}"')
     site.start(*expected, configured)
     site.assert_readers(expected | backups(expected) | {configured: "staff banned"})
@@ -248,8 +254,7 @@ def test_file_system_without_acls_keeps_modes_and_gives_no_warning(site, request
         path.chmod(0o640)
     with pytest.raises(OSError, match="not supported"):
         set_acl(kept, PRIVATE)
-    outputs = f'file "{block}" {{ group = "{STAFF}" }}\n directory "{directory}" {{ group = "{STAFF}" }}'
-    site.blocks.append(f'secret "app" {{\n path = "kv/app"\n refresh = "1s"\n {outputs}\n}}\n')
+    site.secret(block, directory, f'group = "{STAFF}"')
     templates = {kept: "staff banned", foreign: "foreign" if site.agent.uid == 0 else ""}
     expected = templates | {block: "staff banned", directory / "p": "staff banned"}
     site.start(*expected)
