@@ -1,8 +1,8 @@
 /* tests/sim/test_expiry_notice.c: when the agent warns of an expiring CA, TLS certificate or secret ID, and what that costs. */
 #include "agent/store/health.h"
 #include "common/clock.h"
-#include "common/log.h"
 #include "tests/sim/world.h"
+#include "tests/sim/world_log.h"
 #include "tests/sim/world_outputs.h"
 #include "tests/sim/world_pki.h"
 
@@ -26,17 +26,8 @@ static struct {
 } notices; /* In the log. */
 static double secret_id_ttl_s;
 
-void __wrap_log_msg(enum log_level level, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-void __wrap_log_msg(enum log_level level, const char *fmt, ...)
+void on_log_line(enum log_level level, const char *line)
 {
-        char line[1024];
-        va_list args;
-
-        va_start(args, fmt);
-        vsnprintf(line, sizeof(line), fmt, args);
-        va_end(args);
-        if (log_enabled(LOG_LEVEL_DEBUG))
-                printf("%.0f %s\n", world.now_s, line);
         if (level == LOG_LEVEL_WARN && (strstr(line, " expires at ") || strstr(line, RULE)) && notices.count++ == 0)
                 notices.first_s = world.now_s;
 }
