@@ -174,7 +174,7 @@ def test_objects_of_a_dynamic_user_are_repaired(host, creator):
         database.sql(f"DROP USER '{dynamic}'")
     host.sh("vault delete database/roles/schema-changes")
     host.add_static_role()
-    wait_until("the dynamic user to be dropped", lambda: not any("schema" in user for user in host.users()))
+    wait_until("the dynamic user to be dropped", lambda: not database.users("schema-cha"))
     assert_objects_survive_rotations(host)
     assert definitions() == [text.replace(dynamic, "migrate") for text in before]
     assert host.query("SELECT text FROM notes ORDER BY id").stdout == "old\nnew\n"
