@@ -63,6 +63,22 @@ static bool becomes_idle(struct lk *lk)
         return false;
 }
 
+/* If the other process removed a socket from the shared epoll set, versions would still arrive, but up to 50 s late. */
+static void report_ready(const struct lk *lk, const char *who, unsigned sockets)
+{
+        char text[256];
+        unsigned polled = 0;
+        FILE *info;
+
+        (void)snprintf(text, sizeof(text), "/proc/self/fdinfo/%d", lk_fd(lk));
+        info = fopen(text, "re");
+        require(info != NULL);
+        while (fgets(text, sizeof(text), info))
+                polled += strncmp(text, "tfd:", 4) == 0;
+        (void)fclose(info);
+        report(who, polled == sockets + 1 ? "ready" : "ready, but deaf"); /* The other descriptor is the timer. */
+}
+
 /* Returns a handle with both of its connections open: the watch, and an acknowledgement. */
 static struct lk *open_busy_handle(const struct world *w)
 {
@@ -74,9 +90,9 @@ static struct lk *open_busy_handle(const struct world *w)
         return lk;
 }
 
-static int follow(struct lk *lk, const char *who)
+static int follow(struct lk *lk, const char *who, unsigned sockets)
 {
-        report(who, "ready");
+        report_ready(lk, who, sockets);
         receive(lk, who, false);
         receive(lk, who, true);
         report(who, becomes_idle(lk) ? "done: idle" : "done: spinning");
@@ -103,7 +119,7 @@ static int parent_keeps_the_handle(struct world *w, const char *child_action)
         require(pid >= 0);
         if (pid > 0) {
                 wait_for_eof(child_acted);
-                return follow(lk, "parent");
+                return follow(lk, "parent", 2);
         }
         if (strcmp(child_action, "close") == 0)
                 lk_close(lk);
@@ -111,7 +127,7 @@ static int parent_keeps_the_handle(struct world *w, const char *child_action)
         if (strcmp(child_action, "open") == 0) {
                 lk = open_handle(w, "child");
                 receive(lk, "child", false);
-                return follow(lk, "child");
+                return follow(lk, "child", 1);
         }
         wait_for_eof(parent_exited);
         return 0;
@@ -128,7 +144,7 @@ static int child_keeps_the_handle(struct world *w, const char *parent_action)
         require(pid >= 0);
         if (pid == 0) {
                 wait_for_eof(parent_acted);
-                return follow(lk, "child");
+                return follow(lk, "child", 2);
         }
         if (strcmp(parent_action, "exit") == 0)
                 return 0;
@@ -153,7 +169,7 @@ static int both_use_the_handle(struct world *w, const char *child_action)
                 return 0;
         }
         require(waitpid(pid, NULL, 0) == pid);
-        report("parent", "ready");
+        report_ready(lk, "parent", 1);
         receive(lk, "parent", false);
         return 0;
 }
@@ -188,6 +204,7 @@ static void expect(struct world *w, struct run *r, const char *who, const char *
 
         (void)snprintf(line, sizeof(line), "%s %s", who, what);
         wait_for_text(w, r, line);
+        assert_null(strstr(buf_text(&r->text[0]), "deaf"));
 }
 
 static void assert_success(struct world *w, struct run *r)
