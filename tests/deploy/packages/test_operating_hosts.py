@@ -71,9 +71,31 @@ def test_expired_secret_id_is_found_by_relogin_and_replaced(own_box, paste, prog
     paste(f"runuser -u myapp -- {CERTIFICATE}")
 
 
+def test_only_this_hosts_encrypted_secret_id_is_destroyed(own_box, paste, program):
+    """The second round starts with an ID that the answer has stored. Retiring needs the accessor while the agent is stopped."""
+    task, role = "replace the secret ID", "auth/approle/role/notes"
+    other_host = paste(f"vault write -f -field=secret_id_accessor {role}/secret-id")
+
+    def accessors():
+        return set(json.loads(paste(f"vault list -format=json {role}/secret-id")))
+
+    for _ in range(2):
+        old = paste(code(task, "systemd-creds decrypt"))
+        assert accessors() == {other_host, old}
+        paste(code(task, "# systemd").partition("# Compose")[0])
+        paste(code(task, "leasekeeper relogin"))
+        paste(code(task, "vault write").replace("ACCESSOR", old))
+        assert old not in accessors()
+    reboot(own_box.box)
+    paste(program, USER)
+    paste("systemctl mask --now leasekeeperd")
+    assert accessors() == {other_host, paste(code(task, "systemd-creds decrypt"))}
+
+
 def test_new_host_gets_its_own_credentials(own_box, debs, image, pair, paste, program):
     old_user = paste(program, USER)
-    paste(code("add a host", "tar "))
+    paste("touch /etc/leasekeeper/secret-id /etc/leasekeeper/client.key\n" + code("add a host", "tar "))
+    paste("stat -c %a agent.tar; tar -tf agent.tar | grep -cE 'secret-id|client.key' || true", "600\n0")
     new = Box(image)
     try:
         new.wait_up()

@@ -64,16 +64,18 @@ def test_releases_switch_without_a_gap_and_the_journal_says_why(own_box, shell):
         sender = pool.submit(send)
         try:
             shell(deploy)
-            wait_until("the new release", lambda: get() == "2" and "(old)" not in box.sh("leasekeeper status"))
+            assert get() == "2"
             (step,) = shell_steps(answers()["Why did my program restart?"])
             assert "(changed: db)" in shell(*step)
 
-            shell(deploy.replace("releases/2", "releases/3").replace("rotate db", "rotate tls"))
+            broken = deploy.replace("releases/2", "releases/3").replace(" db", " tls")
+            shell(broken.replace("2m", "10s"), "...unfinished after 10s...tls...")
             wait_until("health to report the broken release", lambda: box.sh("leasekeeper health").startswith("degraded"))
             assert get() == "2"
             shell(deploy.splitlines()[0].replace("releases/2", "releases/1"))
+            shell(deploy.splitlines()[-1].replace(" db", " tls"))
+            assert get() == "1"
             wait_until("health to recover", lambda: box.sh("leasekeeper health") == "ok\n")
-            wait_until("the restored release", lambda: get() == "1")
         finally:
             stop.set()
             sender.result()

@@ -3,6 +3,8 @@
 import contextlib
 import http.client
 import re
+import socket
+import ssl
 
 import pytest
 
@@ -95,6 +97,53 @@ def test_nginx_serves_after_a_reboot(installed, started_by):
     d.box.sh("leasekeeper rotate tls")
     wait_until("the new certificate", lambda: serial() != first)
     assert d.box.pid("nginx") == pid
+
+
+def test_nginx_gets_a_bought_certificate_and_survives_a_wrong_key(installed):
+    d, box, port, heading = installed, installed.box, free_port(), "A bought certificate"
+    path, cron_job = f"{d.stand.names.kv2_mount}/notes/www", recipe(heading, "text").split(maxsplit=6)[-1]
+    box.copy_in(d.bao.program, "/usr/local/bin/vault")
+    vault = f"cd; export VAULT_ADDR={d.bao.address} VAULT_CACERT=/etc/leasekeeper/vault-ca.pem; "
+    box.sh(vault + "vault login -no-print -", d.vault.token)
+    store, renew = vault + recipe(heading, "sh").replace("kv/notes/www", path), code_of("docs/RECIPES.md", "leasekeeper rotate www")
+
+    def buy(days, key="privkey.pem"):
+        box.sh(f"cd; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -days {days} "
+               f"-keyout {key} -out fullchain.pem")
+        box.sh(store)
+        return ssl.PEM_cert_to_DER_cert(box.sh("cat ~/fullchain.pem"))
+
+    def presented():
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        with contextlib.suppress(ConnectionError), context.wrap_socket(socket.create_connection(("127.0.0.1", port), 60)) as tls:
+            return tls.getpeercert(binary_form=True)
+
+    first = buy(29)
+    box.sh(f"cp {RULES} /etc/polkit-1/rules.d/")
+    box.put("/etc/nginx/conf.d/www.conf", f"server {{ listen 127.0.0.1:{port} ssl; {recipe(heading, 'nginx')} }}\n")
+    box.drop_in("nginx.service", recipe(heading, "ini"))
+    configure(d, recipe(heading, "hcl").replace('"kv/notes/www"', f'"{path}"  refresh = "5s"'), {})
+    box.sh(f"{vault}leasekeeperd policy -config /etc/leasekeeper/agent.hcl | vault policy write {d.stand.names.policy} -")
+    box.reboot()
+    wait_until("nginx to serve", lambda: presented() == first)
+    pid = box.pid("nginx")
+    assert box.sh(cron_job) == "Renew kv/notes/www\n"
+
+    second = buy(31)
+    wait_until("the scheduled refresh", lambda: presented() == second)
+    assert box.sh(f"({cron_job}) 2>&1") == ""
+
+    buy(90, key="another.pem")
+    refused = box.try_sh(renew.replace(" wait", " wait -timeout 10s"))
+    assert refused.returncode == 1 and "nginx.service" in refused.stderr, refused
+    assert presented() == second and box.try_sh("nginx -t").returncode != 0
+    box.sh(f"{vault}vault kv rollback -version=2 {path} && {renew} && nginx -t")
+
+    third = buy(90)
+    box.sh(renew)
+    wait_until("the new workers", lambda: presented() == third)
+    assert box.pid("nginx") == pid
 
 
 def test_programs_get_their_secrets_after_a_reboot(installed):
@@ -192,8 +241,13 @@ def test_a_timer_rotates_the_database_user(installed):
     timer, service = recipes(heading, "ini")
     calendar = re.search("OnCalendar=(.*)", timer)[1]
     assert "*-*-* 03:00:00" in box.sh(f"systemd-analyze calendar '{calendar}'")
-    # The timer must not elapse by itself if the test runs at that hour.
-    install_units(d, {"rotate-db.timer": timer.replace(calendar, "2199-01-01"), "rotate-db.service": service})
+    # The timer must not elapse by itself if the test runs at that hour. Its copies stand in for six hosts.
+    timer, copies = timer.replace(calendar, "2199-01-01"), [f"web{number}.timer" for number in range(6)]
+    install_units(d, {"rotate-db.timer": timer, "rotate-db.service": service,
+                      **dict.fromkeys(copies, timer.replace("[Timer]", "[Timer]\nUnit=rotate-db.service"))})
+    box.sh(f"systemctl start {' '.join(copies)}")
+    times = [int(box.sh(f'date +%s -d "$(systemctl show -P NextElapseUSecRealtime {copy})"')) for copy in copies]
+    assert 60 < max(times) - min(times) <= 3600
     box.sh(recipe(heading, "sh"))
     box.reboot()
     wait_healthy(d)
@@ -203,7 +257,7 @@ def test_a_timer_rotates_the_database_user(installed):
 
     before = d.versions()
     box.drop_in("rotate-db.service", "[Service]\nExecStartPost=systemctl stop rotate-db.timer\n")
-    box.drop_in("rotate-db.timer", "[Timer]\nOnCalendar=*:*:0/5\nAccuracySec=1s\n")
+    box.drop_in("rotate-db.timer", "[Timer]\nOnCalendar=*:*:0/5\nRandomizedDelaySec=0\n")
     box.wait_state("rotate-db.timer", "inactive")
     box.wait_state("rotate-db.service", "inactive")
     assert [name for name, version in d.versions().items() if version != before[name]] == ["db"]

@@ -14,7 +14,7 @@ import pytest
 from daemons import base_env
 from lease_support import CALM, Made, accessor, audit_time, block, relaunch, reload, status_of, unix_time, user_of
 from manual import code_of, replace_all
-from operating import PAGE, add_blocks, answers, background, code, output_of, restart, run
+from operating import PAGE, PAGES, add_blocks, answers, background, code, output_of, restart, run
 from servers import TOP, free_port, wait_until
 
 pytestmark = pytest.mark.vault
@@ -35,8 +35,13 @@ def test_no_answer_exceeds_150_words():
 @pytest.mark.quick
 def test_opening_links_to_every_answer():
     opening = pathlib.Path(TOP, PAGE).read_text().partition("\n## ")[0]
-    anchors = [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in answers()]
-    assert re.findall(r"\]\(#(.*?)\)", opening) == anchors
+    for page in PAGES:
+        questions = re.findall(r"^##+ (.*\?)$", pathlib.Path(TOP, page).read_text(), re.M)
+        anchors = [re.sub(r"[^\w -]", "", question.lower()).replace(" ", "-") for question in questions]
+        if page == PAGE:
+            assert re.findall(r"\]\(#(.*?)\)", opening) == anchors
+        else:
+            assert not [anchor for anchor in anchors if f"({os.path.basename(page)}#{anchor})" not in opening]
 
 
 @pytest.mark.root
@@ -105,6 +110,43 @@ def test_current_user_and_its_age_are_shown(stand):
     shown = output_of(stand, code("does my application have", "runuser -u myapp -- leasekeeper get"))
     user, issued_at = re.fullmatch(r"(.*)(\d{4}-\d\d-\d\dT.*)\n", shown).groups()
     assert stand.users() == {user} and began - 1 <= unix_time(issued_at) <= time.time()
+
+
+def test_old_marks_a_holder_that_has_exited(stand):
+    stand.provision(**CALM).start_agent(grace="5m")
+    output_of(stand, "runuser -u myapp -- leasekeeper get db username; leasekeeper rotate db")
+    assert code("still in use", "(old") in output_of(stand, code("still in use", "leasekeeper status"))
+
+
+def test_cron_job_reports_an_optional_secret_that_is_absent(stand):
+    agent = stand.provision(**CALM).make_agent()
+    add_blocks(stand, block(stand, "optional", f"{stand.names.kv1_mount}/absent", "required = false"))
+    agent.start()
+    job = code("without Prometheus", "PATH=").partition(" root ")[2]
+    wait_until("the report", lambda: "optional" in run(stand, f"exec 2>&1; {job}").stdout)
+    agent.config.secrets = ""
+    assert reload(agent).status == 200
+    wait_until("silence", lambda: not run(stand, f"exec 2>&1; {job}").stdout)
+
+
+def test_only_this_hosts_secret_id_is_destroyed(stand):
+    """The ID is in a plain file. After the first round, the file ends with a newline."""
+    agent, task = stand.provision(**CALM).start_agent(wrapped=False), "replace the secret ID"
+    other_host = stand.vault.write(stand.names.secret_id_path)["data"]["secret_id"]
+    read = code(task, "cat ").replace("FILE", "/etc/leasekeeper/secret-id")
+    lookup = re.sub(r"systemd-creds [^|]*", read, code(task, "systemd-creds decrypt"))
+    store = code(task, "# systemd").partition("# Compose\n")[2]
+
+    def logs_in(secret_id):
+        login = {"role_id": agent.read("role-id"), "secret_id": secret_id}
+        return stand.vault.with_token(None).raw("POST", "auth/approle/login", login)[0] == 200
+
+    for _ in range(2):
+        old, old_accessor = agent.read("secret-id").strip(), output_of(stand, lookup)
+        output_of(stand, store, **{"role/myapp": f"role/{stand.names.role}", "agent/secret-id": agent.dir / "secret-id"})
+        output_of(stand, code(task, "leasekeeper relogin"))
+        output_of(stand, code(task, "vault write"), ACCESSOR=old_accessor)
+        assert not logs_in(old) and logs_in(other_host) and logs_in(agent.read("secret-id").strip())
 
 
 def test_backup_keeps_a_new_user_across_rotations(stand):
@@ -228,7 +270,9 @@ def test_syntax_check_needs_no_accounts_or_credentials(stand):
     agent.write_config()
     check = (f"-config={agent.config_file}", code("check and apply", "-check="))
     assert agent.check().returncode == 1 and agent.command(*check).returncode == 0
-    assert agent.edit("socket_mode", "socket_mod").command(*check).returncode == 1
+    agent.edit("kv/shop", "kv/" + code("check and apply", "${env."))
+    assert agent.command(*check).returncode == 1 and agent.command(*check, env={"NAME": "shop"}).returncode == 0
+    assert agent.edit("${env.NAME}", "shop").edit("socket_mode", "socket_mod").command(*check).returncode == 1
 
 
 def test_expired_secret_id_in_a_file_is_replaced_without_a_restart(stand):

@@ -170,7 +170,7 @@ def test_address_does_not_change_before_a_delayed_user(site):
 def test_user_is_renewed_while_mysql_is_down(own_stand, tmp_path):
     site = Site(own_stand, tmp_path, default_ttl="20s")
     site.follow("database downtime", "leasekeeper rotate")
-    site.agent.wait_log("is revoked")
+    assert len(own_stand.users()) == 1
     before = site.secrets()
     site.database.stop()
     expiry = unix_time(own_stand.secret("db")["expires_at"])
@@ -261,11 +261,11 @@ def test_certificate_gains_only_a_name_that_the_role_allows(site):
     site.follow("add a name", "vault patch")
     site.agent.edit('alt_names = ["localhost"]', code("add a name", "alt_names"))
     site.follow("add a name", "leasekeeper reload")
-    site.wait_for_new("tls", old)
+    assert site.get("tls") != old
 
     site.agent.edit("www.example.org", "refused.example.org")
-    site.follow("add a name", "leasekeeper reload")
-    wait_until("the refusal", lambda: code("add a name", "not allowed") in site.health())
+    apply = code("add a name", "leasekeeper reload").replace(" wait", " wait -timeout 1s")
+    wait_until("the refusal", lambda: code("add a name", "not allowed") in run(site.stand, apply).stderr)
     assert all(site.is_trusted(name, ca) for name in ("www.example.org", "notes.localhost", "localhost"))
 
 
@@ -304,8 +304,30 @@ def test_kv_secret_moves_to_another_path(site):
     site.follow("another path", "vault kv get")
     site.agent.edit("notes/dbinfo", "shop/dbinfo")
     site.follow("another path", "leasekeeperd policy")
+    site.follow("another path", "leasekeeper wait")
     site.sh("vault kv metadata delete kv/notes/dbinfo; leasekeeper rotate dbinfo")
     assert site.secrets() == before and site.health() == "ok"
+
+
+@pytest.mark.slow
+def test_wait_fails_until_the_policy_allows_the_new_path(site):
+    site.sh("leasekeeper wait")
+    site.follow("another path", "vault kv get")
+    site.agent.edit("notes/dbinfo", "other/dbinfo")
+    done = run(site.stand, "leasekeeper reload\n" + code("another path", "leasekeeper wait") + " -timeout 2s")
+    assert done.returncode == 1 and "dbinfo" in done.stderr
+
+
+@pytest.mark.slow
+def test_wait_follows_a_rotation_and_the_removal_of_a_secret(site):
+    site.agent.edit('grace = "1s"', 'grace = "5s"')
+    site.sh("leasekeeper reload")
+    old = site.get("db")
+    site.follow("KV value now", "leasekeeper rotate")
+    assert site.get("db") != old and site.can_query()
+    site.agent.edit(re.search(r'secret "db" {.*?\n}', site.agent.config_file.read_text(), re.S)[0], "")
+    site.follow("remove a secret", "leasekeeper reload")
+    assert not site.stand.users()
 
 
 @pytest.mark.slow

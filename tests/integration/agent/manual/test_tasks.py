@@ -49,21 +49,38 @@ def application_may(reader, sql):
     return done.returncode == 0
 
 
-def test_restore_leaves_only_a_new_user(reader, pair, user):
+@pytest.mark.usefixtures("user")
+@pytest.mark.parametrize("role", ["notes", "billing-api-frontend"])
+def test_restore_leaves_only_a_new_user(reader, pair, role):
     """The backup is the statements that recreate the role's user."""
-    database, neighbour = pair.mariadb, "v-approle-notes-ro-4Zr8"
-    backup = f"CREATE USER '{user}' IDENTIFIED BY 'old'; GRANT SELECT ON notes.notes TO '{user}'"
-    paste(reader, "leasekeeper rotate db")
-    wait_until("the old user to be dropped", lambda: user not in database.users("notes") and status(reader, "db")["state"] == "valid")
-    (lost,) = database.users("notes")
+    task, database, neighbour, name = "restoring the database", pair.mariadb, f"v-approle-{role[:5]}-ro-4Zr8", role[:10]
+
+    def use_role(old, new):
+        paste(reader, f"sed -i s,creds/{old},creds/{new}, /etc/leasekeeper/agent.hcl\n" + code("another path", "leasekeeperd policy"))
+        paste(reader, "leasekeeper wait -strict db")
+
+    paste(reader, f"""vault write database/config/notes allowed_roles=notes,{role}
+        vault read -format=json -field=data database/roles/notes | vault write database/roles/{role} -""")
+    use_role("notes", role)
+    revived = json.loads(paste(reader, "leasekeeper get db"))["data"]
+
+    def revived_password_works():
+        return reader.run(f"DB_USER={revived['username']} DB_PASSWORD={revived['password']}; {MYSQL} -e 'SELECT 1'").returncode == 0
+
+    backup = "CREATE USER '{username}' IDENTIFIED BY '{password}'; GRANT SELECT ON notes.notes TO '{username}'".format(**revived)
+    paste(reader, "leasekeeper rotate db && leasekeeper wait -strict db")
+    (lost,) = database.users(name)
     database.sql(f"DROP USER '{lost}'; {backup}; CREATE USER '{neighbour}'")
     assert not application_may(reader, "SELECT 1 FROM notes") and paste(reader, "leasekeeper health") == "ok\n"
 
-    paste(reader, code("restoring the database", "mysql"))
+    paste(reader, code(task, "mysql -N").replace("notes", name))
+    assert revived_password_works(), "nothing is dropped before the review"
+    paste(reader, code(task, "mysql <"))
     database.sql(f"DROP USER '{neighbour}'")  # This fails if the answer has dropped another role's user.
-    paste(reader, code("restoring the database", "leasekeeper rotate"))
-    assert application_may(reader, "SELECT 1 FROM notes")
-    assert database.users("notes") == {paste(reader, "leasekeeper get db username")}
+    paste(reader, code(task, "leasekeeper rotate"))
+    assert application_may(reader, "SELECT 1 FROM notes") and not revived_password_works()
+    assert database.users(name) == {paste(reader, "leasekeeper get db username")}
+    use_role(role, "notes")
 
 
 def test_rollback_undoes_a_kv_value_and_deletion_does_not(reader):
