@@ -1,0 +1,165 @@
+"""The answers of docs/OPERATING.md that must also hold at a scheduled rotation, which each test waits for."""
+
+import contextlib
+import datetime
+import pathlib
+import re
+import shlex
+import time
+
+import pytest
+
+from daemons import notes_agent
+from fake_clock import FakeClock
+from lease_support import CALM, Made, accessor, status_of, unix_time, user_of, wait_for_other_version
+from operating import add_blocks, background, code, output_of, run
+from servers import wait_until
+from test_operating_changes import Site
+
+pytestmark = [pytest.mark.vault, pytest.mark.slow]
+
+EXPIRING = {"default_ttl": "20s", "max_ttl": "20s", "quota": False}
+PROGRAM = "sh -c 'echo started $DB_USER $(date +%s.%N) \"$*\"; exec sleep 600' sh"
+
+
+def starts(job):
+    """Return the user, the time and the arguments of each start of PROGRAM."""
+    lines = re.findall(r"^started (\S+) (\S+) (.*)\n", job.log_text(), re.M)
+    return [(user, float(when), arguments) for user, when, arguments in lines]
+
+
+def wait_for_start(job, number):
+    return job.wait_for(f"start {number}", lambda: starts(job)[number - 1:], 120)[0]
+
+
+def test_log_and_vault_show_the_age_of_each_password(stand):
+    task, names, database = "older than 30 days", stand.names, stand.mariadb
+    agent = stand.provision(**EXPIRING).make_agent(grace="1s", log_level="info", dbinfo_path=names.kv2_path)
+    static = f"{stand.tag}-migrate"
+    database.sql(f"CREATE USER '{static}' IDENTIFIED BY 'initial'")
+    stand.vault.write(f"{names.database_mount}/config/notes", {"allowed_roles": "*"})
+    stand.vault.write(f"{names.database_mount}/static-roles/migrate",
+                      {"db_name": "notes", "username": static, "rotation_period": "72h"})
+    changed = time.time()
+    add_blocks(stand, f'secret "migrate" {{ path = "{names.database_mount}/static-creds/migrate" }}')
+    wait_until("a later second", lambda: time.time() > changed + 2)
+    agent.start()
+    first, user = agent.versions()["db"], user_of(stand)
+    second = wait_for_other_version(stand, first)
+    agent.wait_log("is revoked")
+
+    lines = output_of(stand, f"journalctl() {{ cat {agent.log_file}; }}\n" + code(task, "journalctl"))
+    assert re.findall(r"db: (?:the lease of )?version (\d+) (\(.*?\)|is revoked)", lines)[:3] == [
+        (str(first), "(dynamic, first)"), (str(second), "(dynamic, due)"), (str(first), "is revoked")]
+    assert user not in stand.users() and "migrate: version" in lines and "dbinfo: version" in lines
+
+    record = output_of(stand, code(task, "vault read"), **{
+        " database/": f" {names.database_mount}/", "kv/notes/hello": f"{names.kv2_mount}/notes/dbinfo"})
+    for name, field in (("migrate", "last_vault_rotation"), ("dbinfo", "created_time")):
+        recorded = datetime.datetime.fromisoformat(re.search(rf"^{field} +(\S+)", record, re.M)[1]).timestamp()
+        assert recorded <= changed < unix_time(status_of(agent, name)["issued_at"])
+    assert stand.vault.read(f"{names.database_mount}/static-creds/migrate")["data"]["password"] not in record
+
+
+def test_six_hosts_restart_one_after_another(stand):
+    stand.provision(**CALM)
+    loop = code("several hosts", "for host")
+    with contextlib.ExitStack() as cleanup:
+        agents, jobs = {}, []
+        for host in re.findall(r"web\d", loop):
+            agent = notes_agent(stand.scratch, stand.bao, stand.names, f"{stand.tag}-{host}", grace="1s", mint_burst=10)
+            agents[host] = stand.agent = agent.start()
+            cleanup.callback(agent.stop)
+            script = f"exec runuser -u myapp -- leasekeeper exec -env DB_USER=db.username -- {PROGRAM}"
+            jobs.append(cleanup.enter_context(background(stand, "program", script)))
+            wait_for_start(jobs[-1], 1)
+        sockets = "".join(f"{host}={agent.socket}\n" for host, agent in agents.items())
+        # This ssh fails, and so ends the loop, if the command returns before the host's program has restarted.
+        loop = sockets + 'ssh() { echo "$1"; LEASEKEEPER_SOCKET=${!1} sh -c "$2 && leasekeeper wait -timeout 0" >&2; }\n' + loop
+
+        stand.vault.write(f"{stand.names.database_mount}/roles/{stand.names.database_role}", {"default_ttl": "60s", "max_ttl": "60s"})
+        assert output_of(stand, loop).split() == list(agents)
+        restarted = [wait_for_start(job, 2)[1] for job in jobs]
+        assert restarted == sorted(restarted)
+
+        ages = [wait_for_start(job, 3)[1] - when for job, when in zip(jobs, restarted, strict=True)]
+        assert max(ages) - min(ages) > 1, "the scheduled rotations have no jitter"
+
+        assert agents["web1"].stop() == 0
+        assert output_of(stand, loop).split() == ["web1"]
+
+
+def test_start_script_runs_with_and_without_vault(stand):
+    agent = stand.provision(**EXPIRING).start_agent(grace="1s")
+    script = shlex.quote(code("no Vault", "#!/bin/sh").replace("/opt/myapp", PROGRAM))
+    start = f"export DB_USER=local DB_PASSWORD=local\nexec runuser -u myapp -- sh -c {script} start 'two words'"
+    with background(stand, "production", start) as job:
+        (first, _, arguments), (second, _, _) = wait_for_start(job, 1), wait_for_start(job, 2)
+        assert first != second and first.startswith("v-") and second in stand.users() and arguments == "two words"
+
+    assert agent.stop() == 0
+    with background(stand, "laptop", f"export {code('no Vault', 'NO_VAULT')}\n{start}") as job:
+        assert wait_for_start(job, 1)[::2] == ("local", "two words")
+    with background(stand, "no-agent", start) as job:
+        job.wait_for("exec to wait", lambda: "waiting" in job.log_text())
+        assert not starts(job)
+
+
+def test_hand_made_password_lasts_until_vault_is_back(own_stand, tmp_path):
+    task, site = "hand-made password", Site(own_stand, tmp_path, **EXPIRING)
+    agent, file, loaded = site.agent, pathlib.Path(site.agent.out, "db.env"), pathlib.Path(site.agent.out, "loaded")
+    agent.edit('secret "db" {', f'''secret "db" {{
+        refresh = "1s"
+        file "{file}" {{ {code(task, "format = ")} }}
+        on_change {{ exec = ["cp", "-f", "{file}", "{loaded}"] }}''')
+    site.sh("leasekeeper reload && leasekeeper wait")
+
+    def credentials(path):
+        user, password = site.sh(f'. {path}; echo "$USERNAME" "$PASSWORD"').split()
+        return {"username": user, "password": password}
+
+    site.sh("leasekeeper rotate -no-wait db || true; leasekeeper wait db")
+    own_stand.bao.stop()
+    delivered = file.read_text()
+    file.write_text("USERNAME=too-early\n")
+    wait_until("the early edit to be undone", lambda: file.read_text() == delivered)
+
+    wait_until("the lease to expire", lambda: status_of(agent, "db")["version"] == 0)
+    site.sh(code(task, "password=").replace("notes.notes", f"{site.names.database}.notes"))
+    edited, by_hand, finish = time.monotonic(), credentials(file), code(task, "leasekeeper wait")
+    assert by_hand["username"] == "outage" and site.can_query(by_hand)
+    site.sh(f"! {{ {finish.replace('wait', 'wait -timeout 5s')}; }}")
+    assert time.monotonic() > edited + 5 and credentials(file) == by_hand and site.can_query(by_hand)
+    ignored = run(own_stand, "DB_USER=outage runuser -u myapp -- leasekeeper exec -start-timeout 1s -env DB_USER=db.username -- env")
+    assert ignored.returncode == 1 and not ignored.stdout
+
+    own_stand.bao.start()
+    site.sh(finish)
+    first = credentials(loaded)
+    assert site.can_query(first) and not site.can_query(by_hand)
+    wait_until("a scheduled rotation", lambda: credentials(file) != first)
+    site.sh("leasekeeper wait db")
+    assert credentials(loaded) != first and site.can_query(credentials(loaded))
+
+
+@pytest.mark.no_sanitizer("a sanitizer's runtime must be the first library of a process")
+@pytest.mark.parametrize("error", [1200, -1200], ids=["ahead", "behind"])
+def test_corrected_clock_costs_no_lease(stand, error):
+    """Only the agent sees the wrong clock. The certificate lasts for ten minutes."""
+    agent = stand.provision(default_ttl="30s", max_ttl="60s", quota=False).make_agent(grace="1s", certificate_ttl="10m")
+    agent.config.tls_extra = "mint_burst = 100"  # Otherwise the refused certificates could delay the next one beyond the lease.
+    clock = FakeClock(stand)
+    pathlib.Path(clock.offset).write_text(str(error))
+    agent.start(env=clock.env, ready=False)
+    agent.wait_log("the certificate has already expired" if error > 0 else "ready: ")
+    user = user_of(stand)
+    before, made = (accessor(stand), user), Made(stand)
+    shown = re.search(r"clock_skew_seconds (-?\d+)", output_of(stand, code("20 minutes wrong", "leasekeeper status")))
+    assert abs(int(shown[1]) + error) < 30 and bool(agent.versions()["tls"]) == (error < 0)
+
+    clock.set(0)
+    output_of(stand, code("20 minutes wrong", "leasekeeper wait"))
+    assert agent.versions()["tls"] and (accessor(stand), user_of(stand)) == before and (made.logins(), made.leases()) == (0, 0)
+    agent.wait_log("db: version " + str(wait_for_other_version(stand, agent.versions()["db"], seconds=90)) + " (dynamic, due)")
+    wait_until("the old user to be dropped", lambda: user not in stand.users())
+    assert output_of(stand, "leasekeeper health") == "ok\n" and "clock_skew" not in output_of(stand, "leasekeeper status")
