@@ -1,4 +1,5 @@
 """Runs clang-tidy, ruff and mypy on the C and Python files that exempt.txt does not list. mypy skips tests.
+It also lets Ansible check the example playbooks.
 
 The arguments are the compiler flags for clang-tidy.
 """
@@ -13,6 +14,7 @@ from pathlib import Path
 EXEMPT = Path("tests/verify/lint/exempt.txt")
 TOOLS = Path("build/lint/bin")
 PYTHON_LIBRARY = "common/client/python/"
+PLAYBOOKS = Path("docs/examples/ansible")
 SOURCE_DIRECTORIES = (".ci", ".github", "agent", "app", "common", "compose", "docs", "systemd", "tests")
 
 
@@ -30,6 +32,13 @@ def clang_tidy(name: str, flags: list[str]) -> list[str]:
     return ["clang-tidy", "--quiet", name, "--", "-x", "c", *flags]
 
 
+def ansible() -> list[str]:
+    """Hide the installed collections, so that a module from outside ansible-core is an error."""
+    settings = ["LC_ALL=C.UTF-8", "ANSIBLE_HOME=build/lint-cache/ansible", "ANSIBLE_COLLECTIONS_PATH=build/lint-cache/ansible",
+                "ANSIBLE_COLLECTIONS_SCAN_SYS_PATH=false"]
+    return ["env", *settings, "ansible-playbook", "--syntax-check", "--inventory=host,", *map(str, sorted(PLAYBOOKS.glob("*.yml")))]
+
+
 def commands(flags: list[str]) -> dict[str, list[list[str]]]:
     """Return each linter's commands. There is one per file for clang-tidy, which is the slow one."""
     python = new_files(".py")
@@ -44,6 +53,7 @@ def commands(flags: list[str]) -> dict[str, list[list[str]]]:
         "clang-tidy": [clang_tidy(name, flags) for name in new_files(".c", ".h")],
         "ruff": [[*ruff, *python]] if python else [],
         "mypy": [[*command, *files] for command, files in ((mypy, source), (library_mypy, library)) if files],
+        "ansible": [ansible()],
     }
 
 
@@ -51,10 +61,10 @@ def findings(command: list[str]) -> str:
     """Return the output of a linter that failed, or an empty string."""
     if not shutil.which(command[0]):
         return f"{command[0]} is not installed; run: make deps\n"
-    run = subprocess.run(command, capture_output=True, text=True, check=False)
+    run = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if run.returncode == 0:
         return ""
-    return run.stdout or run.stderr or f"{command[0]} failed with exit status {run.returncode}\n"
+    return run.stdout + run.stderr or f"{command[0]} failed with exit status {run.returncode}\n"
 
 
 def main() -> int:
