@@ -40,7 +40,8 @@ def test_the_steps_revoke_everything_and_outlast_a_reboot(own_box, debs, paste, 
     blocks, add_static_role, _ = blocks_in(section_of("docs/MYSQL.md", "migrations their own"))
     blocks += 'secret "api" { path = "kv/api"  allow { user = "myapp" } }\n'
     box.sh("cat >>/etc/leasekeeper/agent.hcl", blocks.replace('user = "migrate"', 'user = "myapp"'))
-    follow(STORE_KEY.format("old") + "\n" + add_static_role)
+    follow(STORE_KEY.format("old"))
+    follow("VAULT_CACERT=/etc/leasekeeper/vault-ca.pem\n" + add_static_role)  # As the tutorial sets it.
     box.put("/srv/myapp/app.py", APPLICATION)
     box.put("/etc/systemd/system/myapp.service", section("A unit for a server")[0].replace(":8000", f":{port}"))
     box.sh("systemctl enable leasekeeperd.socket && systemctl enable --now myapp")
