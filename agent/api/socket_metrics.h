@@ -12,6 +12,7 @@ enum socket_endpoint { /* the label of leasekeeper_socket_requests_total */
                        ENDPOINT_ACK,
                        ENDPOINT_REJECT,
                        ENDPOINT_KEEP,
+                       ENDPOINT_REPORT,
                        ENDPOINT_HEALTH,
                        ENDPOINT_METRICS,
                        ENDPOINT_STATUS,

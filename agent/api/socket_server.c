@@ -55,6 +55,7 @@ static const struct route unix_routes[] = {
         {"/agent/v1/secrets/*", ENDPOINT_SECRET, "GET", socket_secret},
         {"/agent/v1/secrets/*/ack", ENDPOINT_ACK, "POST", socket_ack},
         {"/agent/v1/secrets/*/reject", ENDPOINT_REJECT, "POST", socket_reject},
+        {"/agent/v1/secrets/*/report", ENDPOINT_REPORT, "POST", socket_report_event},
         {"/agent/v1/secrets/*/keep", ENDPOINT_KEEP, "POST", socket_keep},
         {"/agent/v1/secrets", ENDPOINT_SECRETS, "GET", socket_secrets},
         {"/agent/v1/watch", ENDPOINT_WATCH, "GET", answer_watch},

@@ -4,7 +4,8 @@
 #include "tests/sim/world.h"
 #include "tests/sim/world_outputs.h"
 
-#define UID 1
+#define UID      1
+#define LISTENER "listener \"unix\" { address = \"@/agent.sock\" }\n"
 
 static int setup(void **state)
 {
@@ -147,7 +148,7 @@ static void lagging_consumer_counts_after_its_lease_has_ended(void **state)
         struct consumer *lagging, *silent;
 
         (void)state;
-        start("listener \"unix\" { address = \"@/agent.sock\" }\n" SECRET("allow { user = \"1\" }\n"));
+        start(LISTENER SECRET("allow { user = \"1\" }\n"));
         lagging = connect_consumer("lagging");
         silent = connect_consumer("silent");
         acknowledge("lagging");
@@ -160,11 +161,29 @@ static void lagging_consumer_counts_after_its_lease_has_ended(void **state)
         assert_listed("db: 1/lagging still uses an older version\n");
         world_run_for(5);
         assert_int_equal(world_live(), 1);
-        assert_unfinished("db: 1/lagging still uses an older version, whose lease has ended; restart it\n");
+        assert_unfinished("db: 1/lagging still uses an older version, whose lease has ended\n");
         acknowledge("lagging");
         assert_unfinished("");
         store_release_consumer(world_store(), lagging);
         store_release_consumer(world_store(), silent);
+}
+
+static void consumer_is_remembered_if_its_lease_ends_before_the_next_arrives(void **state)
+{
+        struct consumer *connection;
+
+        (void)state;
+        start(LISTENER SECRET("verify = \"10s\"\n allow { user = \"1\" }\n"));
+        connection = connect_consumer("pool");
+        acknowledge("pool");
+        world.lease[0].revoked_s = 0;
+        world_run_for(20);
+        assert_int_equal(world.leases, 2);
+        (void)give("pool");
+        assert_listed("1/pool still uses an older version");
+        acknowledge("pool");
+        assert_unfinished("");
+        store_release_consumer(world_store(), connection);
 }
 
 static void plain_unready_takes_precedence_over_stranded(void **state)
@@ -198,6 +217,7 @@ int main(void)
                 world_test(outage_counts_only_while_a_rotation_is_pending),
                 world_test(delayed_rotation_names_what_it_waits_for),
                 world_test(lagging_consumer_counts_after_its_lease_has_ended),
+                world_test(consumer_is_remembered_if_its_lease_ends_before_the_next_arrives),
                 world_test(plain_unready_takes_precedence_over_stranded),
         };
 

@@ -174,6 +174,7 @@ class Stream:
         self.current: Secret | None = None  # Kept when the agent reports it lost: the server decides whether it still works.
         self.error: Error | None = None
         self.acknowledged: int | None = None
+        self.adopted: tuple[int, int] | None = None  # The version that was last reported as adopted, and `connects` at that time.
         self.connects = 0  # A restarted agent forgets which versions it was asked to keep.
         self.socket: sockets.socket | None = None
         self.started = threading.Event()  # Set after the first event or error.
@@ -266,6 +267,7 @@ class Subscription:
         _check_name("secret name", name)
         self.client, self.name, self.passive = client, name, passive
         self.acknowledged: int | None = None
+        self.adopted: int | None = None
         self._wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()  # Unlike an Event, this is safe in a finalizer.
         self._stream: Stream | None = None
 
@@ -300,6 +302,16 @@ class Subscription:
         if self.acknowledged != version:  # Repeating another user's acknowledgement withdraws this user's reject.
             self.acknowledged, stream.acknowledged = version, None
         stream.acknowledge()
+
+    def adopt(self, version: int) -> None:
+        """Declare that only unused connections have older versions. This informs `leasekeeper wait`, and ends no grace period."""
+        stream, self.adopted = self.stream(), version
+        with self.client._lock:
+            is_unanimous = all(s.passive or version in (s.acknowledged, s.adopted) for s in stream.subscriptions)
+            if not is_unanimous or stream.adopted == (version, stream.connects):
+                return
+            stream.adopted = version, stream.connects
+        stream.post("report", version=version, event="adopted")
 
     def close(self) -> None:
         with self.client._lock:

@@ -429,6 +429,8 @@ class Rotation:
             stream.post("reject", version=current.secret.version, reason=reason)
         if retired := [session for session in sessions if session.retired]:
             self.retire(retired)
+        if passed and is_old_needed and in_use <= {current, None}:
+            self.subscription.adopt(current.secret.version)
         if not passed or is_old_needed:
             return False
         self.subscription.acknowledge(current.secret.version)

@@ -171,8 +171,19 @@ def test_program_that_survives_its_stop_alarms_until_it_exits(site):
     site.wait_for_calm()
 
 
-def start_server(site):
-    server = site.execute("-relay", f"PORT=127.0.0.1:{free_port()}", *USER, "--", sys.executable, "-c", SERVER,
+def test_signalled_program_does_not_hide_a_refused_password(site):
+    site.start(site.api())
+    site.program("-on-change", "signal:HUP", *KEY)
+    site.write(key="wrong")
+    site.succeed("rotate")
+    site.wait()
+    version = site.agent.ask("GET", "secrets/api?consumer=pool").json()["version"]
+    assert site.agent.ask("POST", "secrets/api/reject", {"version": version, "consumer": "pool", "reason": "denied"}).status == 202
+    site.wait_for_alarm("the server refuses the current version")
+
+
+def start_server(site, variable=USER):
+    server = site.execute("-relay", f"PORT=127.0.0.1:{free_port()}", *variable, "--", sys.executable, "-c", SERVER,
                           str(site.agent.dir / "crash"))
     server.wait_for("the server to listen", lambda: "listening" in server.log_text())
     return server
@@ -192,3 +203,15 @@ def test_only_a_server_that_crashes_alarms(site):
     start_server(site)
     site.wait()
     assert site.alarm() == ""
+
+
+def test_crash_causes_no_read_that_could_restart_a_neighbour(site):
+    site.start(site.api())
+    server = start_server(site, KEY)
+    before = site.agent.versions()
+    site.write(key="second")
+    (site.agent.dir / "crash").touch()
+    assert server.popen.wait(60) == 3
+    site.wait_for_alarm(UNREADY)
+    site.wait_for_calm()
+    assert site.agent.versions() == before

@@ -39,6 +39,25 @@ def test_rotation_is_unfinished_until_the_program_has_restarted(site):
     assert site.alarm() == ""
 
 
+@pytest.mark.parametrize("loss", ["revocation", "rename"])
+def test_program_whose_lease_ended_first_is_still_awaited(site, loss):
+    site.start(site.db('verify = "1s"'))
+    site.program(*USER, script=f"trap '{until_exists(site.agent.dir / 'stop')}; exit' TERM")
+    site.wait()
+    before = site.agent.versions()["db"]
+    if loss == "revocation":
+        site.stand.vault.write(f"sys/leases/revoke-prefix/{site.names.creds_path}", {"sync": True})
+    else:
+        site.reload(site.db(name="renamed"))
+        site.reload(site.db())
+    wait_until("another version", lambda: site.agent.versions()["db"] not in (0, before))
+    site.wait_for_failure("/exec-sh-", "db")
+    site.wait_for_failure(" still uses an older version" if loss == "revocation" else " has not started its program", "db")
+    (site.agent.dir / "stop").touch()
+    site.wait()
+    assert site.wait_for_starts(2)[1] in site.stand.users()
+
+
 def test_only_strict_waits_for_the_revocation(site):
     site.start(site.db('file "@/db.json" {}', grace="10m"))
     site.succeed("rotate")
@@ -99,6 +118,20 @@ def test_absent_optional_secret_delays_nothing(site):
     site.start(site.api(), secret("optional", absent, "required = false"),
                template("out", f'{{{{ (secret "{absent}").Data.key }}}}', "required = false"))
     site.wait("-strict")
+
+
+def test_optional_lease_counts_once_it_has_been_served(site):
+    site.start(site.db("required = false", 'verify = "1s"'))
+    site.wait()
+    role = f"{site.names.database_mount}/roles/{site.names.database_role}"
+    settings = site.stand.vault.read(role)["data"]
+    site.stand.vault.raw("DELETE", role)
+    site.stand.vault.write(f"sys/leases/revoke-force/{site.names.creds_path}")
+    wait_until("the replacement to fail", lambda: site.agent.status()["secrets"][0]["state"] == "failing")
+    assert "db: no new version yet: " in site.unfinished("db")
+    site.stand.vault.write(role, settings)
+    site.succeed("reload")
+    site.wait()
 
 
 def test_refused_reload_and_required_restart_stay_unfinished(site):

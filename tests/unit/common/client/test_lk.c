@@ -140,6 +140,7 @@ static void stranded_report_is_not_withdrawn_by_an_earlier_ack(void **state)
         struct store_secret *s = world_add(w, "db", "database/creds/notes", getuid());
         struct lk *lk = lk_open(w->path, "job", (const char *const[]){"db", NULL});
         uint64_t version;
+        bool is_stranded;
 
         world_publish(w, "db", "{}", 60);
         version = next_of_type(w, lk, LK_SECRET).version;
@@ -148,7 +149,8 @@ static void stranded_report_is_not_withdrawn_by_an_earlier_ack(void **state)
         assert_int_equal(lk_keep(lk, "db", version + 1), 0); /* This is sent last, and refused. */
         next_of_type(w, lk, LK_SKIPPED);
         assert_int_equal(w->acked, 1);
-        assert_non_null(store_stranded(s, GIVE_UP_USEC));
+        assert_non_null(store_find_unready(s, GIVE_UP_USEC, &is_stranded));
+        assert_true(is_stranded);
         lk_close(lk);
 }
 
