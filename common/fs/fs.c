@@ -213,7 +213,7 @@ static int set_owner(int fd, const struct fs_owner *owner, const struct fs_limit
         if (limit && fstat(fd, &st) < 0)
                 return -errno;
         if (limit)
-                mode = fs_limit_mode(fd, st.st_gid, owner, limit);
+                mode = fs_limit_mode(fd, st.st_gid, mode, limit);
         if (fchmod(fd, mode | (is_sticky ? S_ISVTX : 0)) < 0)
                 return -errno;
         return gives_away && fchown(fd, owner->uid, (gid_t)-1) < 0 ? -errno : 0;

@@ -112,22 +112,15 @@ bool fs_acl_is_lost(const struct fs_acl *before, const char *path)
         return false;
 }
 
-/* Return: what the new file's group, `gid`, and everybody else may get. A configured group takes the place of the previous one. */
-static struct rights allowed_rights(const struct fs_owner *owner, const struct fs_limit *limit, gid_t gid)
+/* Return: what the new file's group, `gid`, and everybody else may get. A group without an entry takes the previous group's place. */
+static struct rights allowed_rights(mode_t mode, const struct fs_limit *limit, gid_t gid)
 {
-        struct rights r = {.group = (owner->mode & S_IRWXG) >> 3, .others = owner->mode & S_IRWXO};
-        const unsigned mask = r.group;
         int named = rights_of(limit->acl, ACL_GROUP, gid);
+        unsigned had = named == NO_ENTRY ? 0 : (unsigned)named;
 
-        if (limit->acl)
-                r.group &= (unsigned)rights_of(limit->acl, ACL_GROUP_OBJ, NO_ID);
-        if (gid != limit->gid && owner->gid == (gid_t)-1) {
-                r.others &= r.group; /* The members of the previous group now count as others. */
-                r.group = named == NO_ENTRY ? r.others : 0;
-        }
-        if (named != NO_ENTRY)
-                r.group |= (unsigned)named & mask;
-        return r;
+        if (named == NO_ENTRY || gid == limit->gid)
+                had |= (unsigned)rights_of(limit->acl, ACL_GROUP_OBJ, NO_ID);
+        return (struct rights){.group = had & (mode & S_IRWXG) >> 3, .others = mode & S_IRWXO};
 }
 
 /* A container's users are not in the user database, so any user may be able to read as a member of the file's group. */
@@ -145,7 +138,7 @@ static unsigned add_denials(struct fs_acl *a, const struct fs_acl *before, struc
 {
         unsigned refused = 0;
 
-        for (size_t i = 0; before && i < before->len; i++) {
+        for (size_t i = 0; i < before->len; i++) {
                 const struct posix_acl_xattr_entry *e = &before->entries[i];
                 unsigned tag = le16toh(e->e_tag), id = le32toh(e->e_id), had = le16toh(e->e_perm), gets;
 
@@ -178,25 +171,21 @@ static bool store(int fd, struct fs_acl *a, mode_t mode, unsigned group)
         return fsetxattr(fd, FS_ACL_ATTRIBUTE, value_of(a), sizeof(a->header) + a->len * sizeof(a->entries[0]), 0) == 0;
 }
 
-mode_t fs_limit_mode(int fd, gid_t gid, const struct fs_owner *owner, const struct fs_limit *limit)
+mode_t fs_limit_mode(int fd, gid_t gid, mode_t mode, const struct fs_limit *limit)
 {
-        const struct rights r = allowed_rights(owner, limit, gid);
-        const unsigned mask = (owner->mode & S_IRWXG) >> 3;
-        const mode_t with_acl = (owner->mode & (S_IRWXU | S_IRWXG)) | r.others;
-        cleanup_free struct fs_acl *a = NULL;
-        unsigned refused, group;
+        const struct rights r = allowed_rights(mode, limit, gid);
+        const unsigned mask = (mode & S_IRWXG) >> 3;
+        cleanup_free struct fs_acl *a = load(NULL, fd, 4 + limit->acl->len);
+        const bool has_acl = a->len > 0;
+        const unsigned group = has_acl ? (unsigned)rights_of(a, ACL_GROUP_OBJ, NO_ID) : mask;
+        const unsigned refused = add_denials(a, limit->acl, r, gid);
 
-        if (!limit->acl && r.group == mask)
-                return with_acl;
-        a = load(NULL, fd, 4 + (limit->acl ? limit->acl->len : 0));
-        group = a->len > 0 ? (unsigned)rights_of(a, ACL_GROUP_OBJ, NO_ID) : mask;
-        refused = add_denials(a, limit->acl, r, gid);
+        if (refused == 0 && !(group & mask & ~r.group))
+                return mode;
+        if (has_acl && limit->ret_overrides_default)
+                *limit->ret_overrides_default = true;
         /* If the file has an ACL, as from its directory, the mask stays, because the named entries depend on it. */
-        if (a->len > 0 && mask != 0) {
-                bool is_narrow_enough = refused == 0 && !(group & mask & ~r.group);
-
-                if (is_narrow_enough || store(fd, a, with_acl, group & r.group))
-                        return with_acl;
-        }
-        return (owner->mode & S_IRWXU) | (r.group & ~refused) << 3 | (r.others & ~refused);
+        if (a->len > 0 && mask != 0 && store(fd, a, mode, group & r.group))
+                return mode;
+        return (mode & S_IRWXU) | (r.group & ~refused) << 3 | (r.others & ~refused);
 }

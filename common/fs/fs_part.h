@@ -16,8 +16,8 @@ bool fs_permits(int fd, const struct stat *st, uid_t user, mode_t access);
 /* Return: the directory's group if user can create entries there only as a member; otherwise -1. */
 gid_t fs_implied_group(int fd, const struct stat *directory, uid_t user);
 bool fs_is_member(uid_t user, gid_t group);
-/* Return: owner->mode, narrowed to the limit, for fchmod(2). It may change the ACL of fd, whose group is gid. */
-mode_t fs_limit_mode(int fd, gid_t gid, const struct fs_owner *owner, const struct fs_limit *limit);
+/* Return: the mode, narrowed to the limit, for fchmod(2). It may change the ACL of fd, whose group is gid. */
+mode_t fs_limit_mode(int fd, gid_t gid, mode_t mode, const struct fs_limit *limit);
 bool fs_may_be_unmapped(uid_t owner); /* In a user namespace, all unmapped users appear under one ID. */
 bool fs_is_reserved(const struct stat *folder);
 bool fs_is_trusted(uid_t owner);

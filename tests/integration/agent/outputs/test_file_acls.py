@@ -219,25 +219,35 @@ def test_member_of_a_group_that_may_write_stays_a_reader(site):
 
 
 @pytest.mark.parametrize("site", ["unprivileged"], indirect=True)
-def test_group_that_cannot_be_kept_does_not_pass_its_access_to_the_agents_group(site):
-    everybody = " ".join(site.people)
-    cases = {"plain": Case("u::6 g::4 o::0", ""), "public": Case("u::6 g::4 o::4", everybody), "default": TEMPLATES["default"],
-             "named": Case(f"u::6 g::4 g:{site.agent.uid}:4 m::4 o::0", "colleague")}
+def test_group_that_cannot_be_kept_passes_on_only_its_own_access(site):
+    """The mode must stay for readers such as the group of a setgid directory, so the log names the change."""
+    cases = {"plain": Case("u::6 g::4 o::0", "colleague"), "public": Case("u::6 g::4 o::4", " ".join(site.people)),
+             "private": TEMPLATES["private"], "default": TEMPLATES["default"],
+             "named": Case(f"u::6 g::0 g:{site.agent.uid}:4 m::4 o::0", "colleague"),
+             "banned": Case(f"u::6 g::4 g:{site.agent.uid}:0 m::4 o::0", ""), "setgid": Case("u::6 g::4 o::0", "guest")}
     expected = {site.template(site.file(name, case._replace(gid=FOREIGN)), "backup = true"): case.readers
                 for name, case in cases.items()}
+    os.chown(site.top / "setgid", -1, GUESTS)
+    (site.top / "setgid").chmod(0o2755)
     configured = site.template(site.file("configured", Case("u::6 g::4 o::0", "", gid=FOREIGN)), f'group = "{STAFF}"')
     site.start(*expected, configured)
     site.assert_readers(expected | backups(expected) | {configured: "staff banned"})
-    site.agent.wait_log(f"{site.top}/plain/out: this write lost the file's group, {FOREIGN}")
-    assert "public/out: this write lost" not in site.agent.log()
+    site.agent.wait_log(f"{site.top}/plain/out: the agent may not keep the file's group, {FOREIGN}")
+    assert "public/out: the agent may not" not in site.agent.log()
 
 
-def test_file_of_a_stranger_in_a_public_directory_does_not_open_the_agents_group(site):
-    path = site.template(site.file("public", Case("u::6 g::4 o::0", "", gid=FOREIGN)))
-    os.chown(path, 64470, -1)
-    path.parent.chmod(0o777)
-    site.start(path)
-    site.assert_readers({path: ""})
+@pytest.mark.parametrize("site", ["root"], indirect=True)
+def test_wider_default_acl_is_named_until_perms_let_it_decide(site):
+    path = site.template(site.file("default", TEMPLATES["default"]))
+    same = site.template(site.file("same", Case(PRIVATE, "", default=f"u::7 u:{APP}:5 g::0 m::5 o::0")))
+    site.start(path, same)
+    site.agent.wait_log(f"{path}: the previous file's ACL refused access that its directory's default ACL grants")
+    site.assert_readers({path: "app", same: "app"})
+    site.agent.stop()
+    assert f"{same}: the previous file's ACL" not in site.agent.log()
+    site.agent.edit(f'destination = "{path}"', f'destination = "{path}"\n perms = "0640"').launch()
+    site.change("second", path, same)
+    site.assert_readers({path: "app staff banned", same: "app"})
 
 
 def test_file_system_without_acls_keeps_modes_and_gives_no_warning(site, request):
@@ -255,7 +265,7 @@ def test_file_system_without_acls_keeps_modes_and_gives_no_warning(site, request
     with pytest.raises(OSError, match="not supported"):
         set_acl(kept, PRIVATE)
     site.secret(block, directory, f'group = "{STAFF}"')
-    templates = {kept: "staff banned", foreign: "foreign" if site.agent.uid == 0 else ""}
+    templates = {kept: "staff banned", foreign: "foreign" if site.agent.uid == 0 else "colleague"}
     expected = templates | {block: "staff banned", directory / "p": "staff banned"}
     site.start(*expected)
     site.assert_readers(expected | backups(templates))
