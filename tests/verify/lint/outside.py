@@ -19,7 +19,7 @@ import mutants
 
 PYTHON_SUITES = ("bench", "integration/cluster", "integration/compat", "integration/history", "deploy/debian13", "deploy/kubernetes",
                  "deploy/nomad", "deploy/vm", "verify/analyze", "verify/coverage", "verify/fuzz", "clients/terraform",
-                 "integration/programs", "deploy/hosts")
+                 "integration/programs", "deploy/hosts", "deploy/ansible")
 BUILT_BY_MAKE_UNIT = ("tests/unit/**/*.c", "tests/sim/*.c", "tests/verify/fuzz/fuzz_*.c",
                       "tests/verify/fuzz/support*.c", "tests/verify/fuzz/replay.c")
 SCRIPTS = ("Makefile", "tests/**/*.mk", "tests/**/*.sh", "tests/run.py", ".ci/*", ".github/workflows/*")
