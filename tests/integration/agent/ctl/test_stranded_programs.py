@@ -107,6 +107,10 @@ def test_stranger_neither_alarms_nor_learns_the_name(site):
         return stand.stranger.ask(site.agent.socket, "GET", f"/agent/v1/{target}")
 
     assert ask("watch?name=api&consumer=app").status == 403
+    crash = {"version": site.agent.versions()["api"], "consumer": "app", "event": "crashed"}
+    assert stand.stranger.ask(site.agent.socket, "POST", "/agent/v1/secrets/api/report", crash).status == 403
+    assert site.agent.ask("POST", "secrets/api/report", crash).status == 409
+    assert site.agent.ask("POST", "secrets/api/report", {**crash, "event": "crash"}).status == 400
     assert (site.alarm(), site.unfinished()) == ("", "")
     site.reload(site.db())
     assert ask("health").json() == {"status": "degraded", "reasons": ["1 not named here: a program has lost access"]}

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from capabilities import with_cap_chown
 from daemons import Agent
+from manual import code_of
 from servers import wait_until
 from vault import FakeVault
 
@@ -248,6 +249,16 @@ def test_wider_default_acl_is_named_until_perms_let_it_decide(site):
     site.agent.edit(f'destination = "{path}"', f'destination = "{path}"\n perms = "0640"').launch()
     site.change("second", path, same)
     site.assert_readers({path: "app staff banned", same: "app"})
+
+
+@pytest.mark.parametrize("site", ["root"], indirect=True)
+def test_changelog_lists_the_files_that_may_have_been_widened(site):
+    site.blocks.append('listener "unix" { address = "@/agent.sock" }\n')
+    widened = site.template(site.file("with space", TEMPLATES["plain"]), "backup = true")
+    site.start(widened, site.template(site.file("private", TEMPLATES["private"]), "backup = true"))
+    script = code_of("docs/CHANGELOG.md", "curl -sS --unix-socket").replace("/run/leasekeeper/agent.sock", site.agent.socket)
+    lines = subprocess.check_output(["sh", "-c", script], text=True).splitlines()
+    assert [line[line.index("/"):] for line in lines] == [str(widened), f"{widened}.bak"]
 
 
 def test_file_system_without_acls_keeps_modes_and_gives_no_warning(site, request):

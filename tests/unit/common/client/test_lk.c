@@ -154,6 +154,31 @@ static void stranded_report_is_not_withdrawn_by_an_earlier_ack(void **state)
         lk_close(lk);
 }
 
+static void adoption_ends_a_stranded_report_and_acknowledges_nothing(void **state)
+{
+        struct world *w = *state;
+        struct store_secret *s = world_add(w, "db", "database/creds/notes", getuid());
+        struct lk *lk = lk_open(w->path, "job", (const char *const[]){"db", NULL});
+        uint64_t version;
+        bool is_stranded;
+
+        world_publish(w, "db", "{}", 60);
+        version = next_of_type(w, lk, LK_SECRET).version;
+        lk_report_stranded(lk, "db", version);
+        lk_report_adopted(lk, "db", version);
+        assert_int_equal(lk_keep(lk, "db", version + 1), 0); /* This is sent last, and refused. */
+        next_of_type(w, lk, LK_SKIPPED);
+        assert_int_equal(w->rejected, 1);
+        assert_null(store_find_unready(s, GIVE_UP_USEC, &is_stranded));
+        assert_int_equal(w->acked, 0);
+
+        assert_int_equal(lk_ack(lk, "db", version), 0);
+        assert_int_equal(lk_keep(lk, "db", version + 2), 0);
+        next_of_type(w, lk, LK_SKIPPED);
+        assert_int_equal(w->acked, 1);
+        lk_close(lk);
+}
+
 /* Returns whether the agent accepts a watch of 256 names of that length, from a consumer with the longest ID. */
 static bool accepts_256_names(struct world *w, int name_len)
 {
@@ -244,6 +269,8 @@ int main(void)
                 cmocka_unit_test_setup_teardown(a_program_without_a_loop_waits_for_events, world_new, world_free),
                 cmocka_unit_test_setup_teardown(each_version_is_kept_and_the_requests_are_repeated_after_a_reconnect,
                                                 world_new, world_free),
+                cmocka_unit_test_setup_teardown(adoption_ends_a_stranded_report_and_acknowledges_nothing, world_new,
+                                                world_free),
                 cmocka_unit_test_setup_teardown(stranded_report_is_not_withdrawn_by_an_earlier_ack, world_new,
                                                 world_free),
                 cmocka_unit_test_setup_teardown(names_of_25_characters_fit_256_times, world_new, world_free),
