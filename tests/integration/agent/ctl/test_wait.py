@@ -52,7 +52,7 @@ def test_program_whose_lease_ended_first_is_still_awaited(site, loss):
         site.reload(site.db())
     wait_until("another version", lambda: site.agent.versions()["db"] not in (0, before))
     site.wait_for_failure("/exec-sh-", "db")
-    site.wait_for_failure(" still uses an older version" if loss == "revocation" else " has not started its program", "db")
+    site.wait_for_failure(" still uses an older version" if loss == "revocation" else " has not reported that", "db")
     (site.agent.dir / "stop").touch()
     site.wait()
     assert site.wait_for_starts(2)[1] in site.stand.users()
