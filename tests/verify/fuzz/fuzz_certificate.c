@@ -22,6 +22,12 @@ static void check(int r, const struct certificate_facts *facts, char *error)
         mem_free(error);
 }
 
+/* OpenSSL's security level refuses a weak key or signature in notesd. The agent publishes it, because another program may accept it. */
+static bool is_too_weak(const char *error)
+{
+        return strstr(error, "md too weak") || strstr(error, "key too small");
+}
+
 /* good: the agent has published it. */
 static void serve(const json_t *data, const struct certificate_facts *facts, bool good)
 {
@@ -29,9 +35,9 @@ static void serve(const json_t *data, const struct certificate_facts *facts, boo
         char *error = NULL;
         int r = tls_swap(tls, data, &error);
 
-        must(!good || r == 0);
         must((r == 0) == tls_has_certificate(tls) && (r == 0) == (error == NULL));
-        must(!good || strcmp(tls_serial(tls), facts->serial) == 0);
+        if (good)
+                must(r == 0 ? strcmp(tls_serial(tls), facts->serial) == 0 : is_too_weak(error));
         mem_free(error);
         tls_free(tls);
 }
