@@ -1,5 +1,6 @@
 """Fixtures: the package, the image, the servers on the host, and a box in which the service is deployed."""
 
+import collections
 import os
 import tempfile
 
@@ -12,21 +13,22 @@ from release import Packages, base_image, build_debs
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
 
 
-def worker_of(item):
-    """Name one of four workers. Tests that share a stack or a box need the same one, and the rest evens out their time."""
+def group_of(item):
+    """Name the group of tests that one worker runs in order: those that share a stack or a box, or else those of a file."""
     if "stack" in item.fixturenames:
         return "stack"
     if "deployed" in item.fixturenames or "mysql" in item.fixturenames:
         return "shared"
-    return "boxes" if "own_box" in item.fixturenames and item.path.stem != "test_upgrade" else "other"
+    return item.path.stem
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
     for item in items:
-        item.add_marker(pytest.mark.xdist_group(worker_of(item)))
-    # The images take longest to build, so a worker first runs the tests that do not wait for them.
-    items.sort(key=lambda item: (item.get_closest_marker("last") is not None, "images" in item.fixturenames))
+        item.add_marker(pytest.mark.xdist_group(group_of(item)))
+    # A free worker takes the next group. The largest groups come first, so that none begins when the other workers are nearly done.
+    sizes = collections.Counter(map(group_of, items))
+    items.sort(key=lambda item: (item.get_closest_marker("last") is not None, -sizes[group_of(item)]))
 
 
 @pytest.hookimpl(hookwrapper=True)
