@@ -120,6 +120,8 @@ static struct rights allowed_rights(mode_t mode, const struct fs_limit *limit, g
 
         if (named == NO_ENTRY || gid == limit->gid)
                 had |= (unsigned)rights_of(limit->acl, ACL_GROUP_OBJ, NO_ID);
+        if (limit->lost_owner != 0 && fs_is_member(limit->lost_owner, gid))
+                had |= (unsigned)rights_of(limit->acl, ACL_USER_OBJ, NO_ID) & ACL_READ;
         return (struct rights){.group = had & (mode & S_IRWXG) >> 3, .others = mode & S_IRWXO};
 }
 

@@ -237,6 +237,28 @@ def test_group_that_cannot_be_kept_passes_on_only_its_own_access(site):
     assert "public/out: the agent may not" not in site.agent.log()
 
 
+def test_owner_that_cannot_be_kept_still_reads_through_its_group(site):
+    """An ACL has admitted the agent to a private file. A backup, and a group without the owner, gain nothing."""
+    acl = f"u::6 u:{site.agent.uid}:6 g::0 m::6 o::0"
+    own, other = (site.template(site.file(name, Case(acl, "")), "backup = true") for name in ("own", "other"))
+    os.chown(own.parent, -1, KNOWN.pw_gid)
+    own.parent.chmod(0o2755)
+    os.chown(own, KNOWN.pw_uid, KNOWN.pw_gid)
+    os.chown(other, KNOWN.pw_uid, STAFF)
+    site.people["member"] = (64457, KNOWN.pw_gid)
+    is_kept = site.agent.uid == 0
+    site.start(own, other)
+    site.assert_readers(backups({own: "known" if is_kept else ""}), writers=backups({own: "known" if is_kept else ""}))
+    site.change("second", own, other)
+    if is_kept:
+        site.assert_readers({own: "known", other: "known"}, writers={own: "known", other: "known"})
+    else:
+        site.assert_readers({own: "known member", other: ""})
+    site.agent.stop()
+    for path in (own, other):
+        assert site.agent.log().count(f"{path}: the agent may not keep the file's owner, {KNOWN.pw_uid}, ") == int(not is_kept)
+
+
 @pytest.mark.parametrize("site", ["root"], indirect=True)
 def test_wider_default_acl_is_named_until_perms_let_it_decide(site):
     path = site.template(site.file("default", TEMPLATES["default"]))
