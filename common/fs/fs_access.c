@@ -22,6 +22,14 @@ struct acl {
         struct posix_acl_xattr_entry entries[ENTRIES_MAX];
 };
 
+bool fs_is_in_user_database(uid_t user)
+{
+        struct passwd account, *found = NULL;
+        char strings[ACCOUNT_MAX];
+
+        return getpwuid_r(user, &account, strings, sizeof(strings), &found) == 0 && found;
+}
+
 bool fs_is_member(uid_t user, gid_t group)
 {
         struct passwd account, *found = NULL;

@@ -112,6 +112,16 @@ bool fs_acl_is_lost(const struct fs_acl *before, const char *path)
         return false;
 }
 
+/* A container's users are not in the user database, so such an owner counts as a member of the group that its file had. */
+static bool lost_owner_has_group(const struct fs_limit *limit, gid_t gid)
+{
+        if (limit->lost_owner == 0)
+                return false;
+        if (!fs_is_in_user_database(limit->lost_owner))
+                return gid == limit->gid;
+        return fs_is_member(limit->lost_owner, gid);
+}
+
 /* Return: what the new file's group, `gid`, and everybody else may get. A group without an entry takes the previous group's place. */
 static struct rights allowed_rights(mode_t mode, const struct fs_limit *limit, gid_t gid)
 {
@@ -120,7 +130,7 @@ static struct rights allowed_rights(mode_t mode, const struct fs_limit *limit, g
 
         if (named == NO_ENTRY || gid == limit->gid)
                 had |= (unsigned)rights_of(limit->acl, ACL_GROUP_OBJ, NO_ID);
-        if (limit->lost_owner != 0 && fs_is_member(limit->lost_owner, gid))
+        if (lost_owner_has_group(limit, gid))
                 had |= (unsigned)rights_of(limit->acl, ACL_USER_OBJ, NO_ID) & ACL_READ;
         return (struct rights){.group = had & (mode & S_IRWXG) >> 3, .others = mode & S_IRWXO};
 }

@@ -15,6 +15,7 @@ int fs_place_follow(const char *path, struct fs_place *ret_place); /* as fs_plac
 bool fs_permits(int fd, const struct stat *st, uid_t user, mode_t access);
 /* Return: the directory's group if user can create entries there only as a member; otherwise -1. */
 gid_t fs_implied_group(int fd, const struct stat *directory, uid_t user);
+bool fs_is_in_user_database(uid_t user);
 bool fs_is_member(uid_t user, gid_t group);
 /* Return: the mode, narrowed to the limit, for fchmod(2). It may change the ACL of fd, whose group is gid. */
 mode_t fs_limit_mode(int fd, gid_t gid, mode_t mode, const struct fs_limit *limit);

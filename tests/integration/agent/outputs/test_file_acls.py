@@ -259,6 +259,22 @@ def test_owner_that_cannot_be_kept_still_reads_through_its_group(site):
         assert site.agent.log().count(f"{path}: the agent may not keep the file's owner, {KNOWN.pw_uid}, ") == int(not is_kept)
 
 
+@pytest.mark.parametrize("site", ["unprivileged"], indirect=True)
+def test_owner_outside_the_user_database_may_have_the_files_group(site):
+    """A container's user has no known groups. The agent's own group gains nothing, and an overwritten file keeps its owner."""
+    acl = f"u::6 u:{site.agent.uid}:6 g::0 m::6 o::0"
+    kept, foreign, sticky = (site.template(site.file(name, Case(acl, ""))) for name in ("kept", "foreign", "sticky"))
+    for path, gid in ((kept, STAFF), (foreign, FOREIGN), (sticky, STAFF)):
+        os.chown(path, site.people["staff"][0], gid)
+    os.chown(sticky.parent, 0, STAFF)
+    sticky.parent.chmod(0o1775)
+    site.start(kept, foreign, sticky)
+    site.change("second", kept, foreign, sticky)
+    site.assert_readers({kept: "staff banned", foreign: "", sticky: "staff"}, writers={sticky: "staff"})
+    site.agent.stop()
+    assert [site.agent.log().count(f"{path}: the agent may not keep the file's owner") for path in (kept, foreign, sticky)] == [1, 1, 0]
+
+
 @pytest.mark.parametrize("site", ["root"], indirect=True)
 def test_wider_default_acl_is_named_until_perms_let_it_decide(site):
     path = site.template(site.file("default", TEMPLATES["default"]))
