@@ -14,11 +14,13 @@ LOG_DIR = os.path.join(TOP, "build", "test-logs")
 
 
 def group_of(item):
-    """Name the group of tests that one worker runs in order: those that share a stack or a box, or else those of a file."""
+    """Name the group of tests that one worker runs in order: those that share a stack, a box or an earlier release, or else a file."""
     if "stack" in item.fixturenames:
         return "stack"
     if "deployed" in item.fixturenames or "mysql" in item.fixturenames:
         return "shared"
+    if item.path.stem == "test_upgrade" and "version" in item.fixturenames:
+        return f"release-{item.callspec.params['version']}"
     return item.path.stem
 
 
