@@ -1,5 +1,6 @@
 ---
-# Settings for install.yml. An inventory's groups and hosts can override them.
+# Settings for install.yml. Override them in group_vars/GROUP.yml, or for a host.
+# Ansible prefers this file to a group's `vars` in the inventory file, so those have no effect.
 
 # The agent's Debian package, on the machine that runs Ansible.
 leasekeeper_package: leasekeeper-agent.deb
