@@ -40,9 +40,10 @@ static bool is_written_to(struct store_secret *s, const char *destination)
 
 json_t *selection_names(const struct store *store, const char *text)
 {
+        const struct store_secret *named = store_find(store, text);
         json_t *names;
 
-        if (store_find(store, text))
+        if (named && !is_read_from(named, text))
                 return json_pack("[s]", text);
         names = json_array();
         for (struct store_secret *s = store_next(store, NULL); s; s = store_next(store, s))

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/buf.h"
@@ -58,10 +59,11 @@ static const char *select_secrets(struct wait *w, const json_t *status)
         add_names(known, json_object_get(status, "leaving_secrets"));
         for (char *const *name = w->names; *name; name++) {
                 bool is_secret = json_object_get(known, *name) != NULL;
+                bool may_be_path = !is_secret || strchr(*name, '/'); /* An implicit secret is named after its path. */
 
                 if (is_secret)
                         json_object_set_new(w->selected, *name, json_true());
-                if (is_secret || select_by_path(w, *name))
+                if ((may_be_path && select_by_path(w, *name)) || is_secret)
                         json_object_set_new_nocheck(w->found, *name, json_true());
                 else if (!json_object_get(w->found, *name))
                         unknown = *name;

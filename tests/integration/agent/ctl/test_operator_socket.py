@@ -218,6 +218,19 @@ def test_explain_and_rotate_take_a_path_or_a_destination(host):
     wait_until("the third value", lambda: "second-c" in agent.read("one"))
 
 
+@pytest.mark.parametrize(("in_template", "in_block"), [("a", "data/a"), ("data/a", "a")])
+def test_path_that_is_also_a_name_selects_the_block_too(host, in_template, in_block):
+    """A secret that only a template reads is named after its path."""
+    hook = 'on_change { exec = ["grep", "-q", "first", "@/block"] }'
+    agent = host.agent(template("out", host.value(in_template))
+                       + f'secret "c" {{\n path = "{host.kv}/{in_block}"\n file "@/block" {{}}\n {hook}\n}}').start()
+    host.write("a", "second")
+    ctl(agent, "rotate", f"{host.kv}/{in_template}")
+    wait_until("both new values", lambda: "second" in agent.read("out") and "second" in agent.read("block"))
+    wait_until("wait to name the block's hook",
+               lambda: "secret:c: " in ctl(agent, "wait", "-timeout", "0", f"{host.kv}/{in_template}").stderr)
+
+
 @pytest.mark.parametrize("call", ['secret "KV/denied?version=1"', 'secrets "KV/dir"', 'secrets "KV"', 'secret "KV/new" "key=x"'])
 def test_403_names_the_rule_that_fixes_it(host, call):
     host.write("denied", "x")
