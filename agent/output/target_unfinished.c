@@ -34,6 +34,12 @@ static const char *work_of(const struct target *t)
         return kind->why_pending ? kind->why_pending(t) : "its command or hook has not finished";
 }
 
+/* An earlier run wrote the file, and this run's attempts may have failed before they asked for some of its secrets. */
+static bool has_unknown_secrets(const struct target *t)
+{
+        return t->presence != FILE_UNKNOWN && t->is_delayed && !t->has_succeeded;
+}
+
 /* The work is listed under each of the target's secrets, so that a caller who waits for any of them sees it. */
 static void add_target(const struct target *t, json_t *list)
 {
@@ -41,8 +47,10 @@ static void add_target(const struct target *t, json_t *list)
 
         if (!work)
                 return;
-        if (!t->dependencies)
+        if (!t->dependencies || has_unknown_secrets(t)) {
                 unfinished_add(list, UNFINISHED_CHANGE, NULL, "%s: %s", t->key, work);
+                return;
+        }
         for (const struct dependency *d = t->dependencies; d; d = d->next)
                 unfinished_add(list, UNFINISHED_CHANGE, d->secret ? store_name(d->secret) : NULL, "%s: %s", t->key,
                                work);

@@ -168,6 +168,48 @@ def test_template_that_lacks_one_secret_blocks_the_other(site):
     site.wait()
 
 
+def test_template_that_fails_since_a_restart_counts_for_every_name(site):
+    """The agent cannot know which secrets the file of its previous run has. A file that it never wrote has none."""
+    site.start(site.db(), site.api())
+    setting = site.agent.dir / "setting"
+    setting.write_text("1")
+    site.reload(site.db(), site.api(), template("out", site.user_template + '{{ file "@/setting" | parseJSON }}' + site.key_template),
+                template("new", site.user_template + '{{ parseJSON "{" }}', "required = false"))
+    site.agent.wait_file("out")
+    site.agent.stop()
+    setting.write_text("{")
+    site.agent.launch()
+    wait_until("the agent to listen", site.agent.health)
+    site.wait_for_failure(f"template:{site.agent.dir}/new: ")
+    wait_until("the start to end", lambda: STARTING not in site.unfinished("api"), step=0.2)
+    assert f"template:{site.agent.dir}/out: " in site.unfinished("api")
+
+    setting.write_text("2")
+    site.succeed("reload")
+    site.wait("api")
+    assert site.agent.read("out").endswith("2first")
+
+
+def test_pending_read_survives_a_restart_while_vault_is_down(scene):
+    scene.model.kv["kv/api"] = {"key": "first"}
+    agent = scene.start(secret("api", "kv/api"))
+    scene.vault.down()
+    scene.model.kv["kv/api"] = {"key": "second"}
+    scene.rotate("api")
+    scene.wait_log("api: reading failed")
+    agent.stop(signal.SIGKILL)
+    scene.relaunch()
+    assert "api: no new version yet: " in in_pipe(agent.socket, "wait", "-timeout", "0", "api").stderr
+
+    scene.vault.up()
+    assert in_pipe(agent.socket, "wait", "-timeout", "50s", "api").returncode == 0
+    assert scene.data("api")["data"] == {"key": "second"}
+    agent.stop(signal.SIGKILL)
+    scene.vault.down()
+    scene.relaunch()
+    assert "api: " not in in_pipe(agent.socket, "wait", "-timeout", "0", "api").stderr
+
+
 def test_running_hook_is_shown_only_on_a_terminal(site):
     site.start(site.api(f'on_change {{ exec = ["/bin/sh", "-c", "{until_exists("@/done")}"] }}'))
     site.write(key="second")
