@@ -34,10 +34,14 @@ static const char *work_of(const struct target *t)
         return kind->why_pending ? kind->why_pending(t) : "its command or hook has not finished";
 }
 
-/* An earlier run wrote the file, and this run's attempts may have failed before they asked for some of its secrets. */
+/* The file dates from an earlier run, and this run's attempts may have failed before they asked for some of its secrets. */
 static bool has_unknown_secrets(const struct target *t)
 {
-        return t->presence != FILE_UNKNOWN && t->is_delayed && !t->has_succeeded;
+        struct stat st;
+
+        if (!t->group->kind->discovers_secrets || !t->is_delayed || t->has_succeeded)
+                return false;
+        return t->has_file && fs_stat(target_name(t), FS_FOLLOW, &st) == 0;
 }
 
 /* The work is listed under each of the target's secrets, so that a caller who waits for any of them sees it. */

@@ -62,6 +62,7 @@ static bool may_run(const struct target *t)
 static const struct target_kind kind = {.prefix = "template:",
                                         .size = sizeof(struct render),
                                         .inherits_mode = true,
+                                        .discovers_secrets = true,
                                         .write = render_now,
                                         .on_secret = render_on_secret,
                                         .may_run = may_run,

@@ -177,6 +177,7 @@ def test_template_that_fails_since_a_restart_counts_for_every_name(site):
                 template("new", site.user_template + '{{ parseJSON "{" }}', "required = false"))
     site.agent.wait_file("out")
     site.agent.stop()
+    (site.agent.state / "outputs.jsonl").unlink()  # A template without leases has no record either.
     setting.write_text("{")
     site.agent.launch()
     wait_until("the agent to listen", site.agent.health)
