@@ -27,6 +27,17 @@ static bool is_read_from(const struct store_secret *s, const char *path)
         return strcmp(own, given) == 0;
 }
 
+/* A template's secret is named after its path, and a block may read the same value with the other form of that path. */
+static bool reads_kv_value(const struct store_secret *s, const char *path)
+{
+        const struct config_secret *cfg = store_config(s);
+        const struct store_mount *mount = store_mount(s);
+
+        if (!mount || mount->kv_version != 2 || cfg->origin == ORIGIN_PROXY || cfg->spec.parameters || cfg->spec.list)
+                return false;
+        return !strchr(cfg->spec.path, '?') && is_read_from(s, path);
+}
+
 static bool is_written_to(struct store_secret *s, const char *destination)
 {
         const struct dependency *d;
@@ -43,11 +54,11 @@ json_t *selection_names(const struct store *store, const char *text)
         const struct store_secret *named = store_find(store, text);
         json_t *names;
 
-        if (named && !is_read_from(named, text))
+        if (named && !reads_kv_value(named, text))
                 return json_pack("[s]", text);
         names = json_array();
         for (struct store_secret *s = store_next(store, NULL); s; s = store_next(store, s))
-                if (is_read_from(s, text) || is_written_to(s, text))
+                if (named ? reads_kv_value(s, text) : (is_read_from(s, text) || is_written_to(s, text)))
                         json_array_append_new(names, json_string(store_name(s)));
         return names;
 }

@@ -231,6 +231,14 @@ def test_path_that_is_also_a_name_selects_the_block_too(host, in_template, in_bl
                lambda: "secret:c: " in ctl(agent, "wait", "-timeout", "0", f"{host.kv}/{in_template}").stderr)
 
 
+def test_path_that_is_also_a_name_spares_writes_and_pinned_versions(host):
+    host.permit(f'path "{host.kv}/data/a" {{ capabilities = ["read", "update"] }}')
+    write = f'{{{{ (secret "{host.kv}/data/a" "value=seed").Data.version }}}}'
+    agent = host.agent(template("out", host.value("data/a") + host.value("data/a?version=1") + write)).start()
+    for path, count in ((f"{host.kv}/data/a", 1), (f"{host.kv}/a", 3)):
+        assert len(agent.ask("GET", f"/agent/v1/explain/{path.replace('/', '%2F')}").json()["secrets"]) == count
+
+
 @pytest.mark.parametrize("call", ['secret "KV/denied?version=1"', 'secrets "KV/dir"', 'secrets "KV"', 'secret "KV/new" "key=x"'])
 def test_403_names_the_rule_that_fixes_it(host, call):
     host.write("denied", "x")
