@@ -191,24 +191,32 @@ def test_template_that_fails_since_a_restart_counts_for_every_name(site):
     assert site.agent.read("out").endswith("2first")
 
 
-def test_pending_read_survives_a_restart_while_vault_is_down(scene):
-    scene.model.kv["kv/api"] = {"key": "first"}
-    agent = scene.start(secret("api", "kv/api"))
+@pytest.mark.parametrize("restarts", [False, True])
+def test_pending_read_survives_a_restart_until_it_is_done(scene, restarts):
+    """Only the first read fails, and the others wait for Vault. A read that changes nothing is done too."""
+    def pending():
+        return in_pipe(scene.agent.socket, "wait", "-timeout", "0").stderr.count(": no new version yet: ")
+
+    names = ["a", "b", "c"]
+    scene.model.kv |= {f"kv/{name}": {"key": "first"} for name in names}
+    agent = scene.start(*(secret(name, f"kv/{name}") for name in names))
     scene.vault.down()
-    scene.model.kv["kv/api"] = {"key": "second"}
-    scene.rotate("api")
-    scene.wait_log("api: reading failed")
-    agent.stop(signal.SIGKILL)
-    scene.relaunch()
-    assert "api: no new version yet: " in in_pipe(agent.socket, "wait", "-timeout", "0", "api").stderr
+    scene.model.kv["kv/a"] = {"key": "second"}
+    scene.rotate("a")
+    scene.wait_log("a: reading failed")
+    scene.rotate("b", "c")
+    if restarts:
+        agent.stop(signal.SIGKILL)
+        scene.relaunch()
+    assert pending() == 3
 
     scene.vault.up()
-    assert in_pipe(agent.socket, "wait", "-timeout", "50s", "api").returncode == 0
-    assert scene.data("api")["data"] == {"key": "second"}
+    assert in_pipe(agent.socket, "wait", "-timeout", "50s").returncode == 0
+    assert scene.data("a")["data"] == {"key": "second"}
     agent.stop(signal.SIGKILL)
     scene.vault.down()
     scene.relaunch()
-    assert "api: " not in in_pipe(agent.socket, "wait", "-timeout", "0", "api").stderr
+    assert pending() == 0
 
 
 def test_running_hook_is_shown_only_on_a_terminal(site):
