@@ -66,6 +66,12 @@ def replace_all(text, replacements):
     return re.sub("|".join(map(re.escape, replacements)), lambda found: str(replacements[found[0]]), text)
 
 
+def drop_notes(database):
+    """Drop the database and the users that the manual and provision.py create."""
+    users = ", ".join(f"'{user}'" for user in ["vault", *database.users("notes")])
+    database.sql(f"DROP DATABASE IF EXISTS notes; DROP USER IF EXISTS {users}")
+
+
 @contextlib.contextmanager
 def empty_servers(scratch, database, name):
     """Start a Vault without mounts. Yield it, the variables that the pages ask for, and an option file for the mysql command."""
@@ -79,5 +85,5 @@ def empty_servers(scratch, database, name):
         yield server, variables, f"[client]\nhost=127.0.0.1\nport={database.port}\nuser=reader\npassword={password}\n"
     finally:
         server.stop()
-        users = ", ".join(f"'{user}'" for user in ["reader", "vault", *database.users("notes")])
-        database.sql(f"DROP DATABASE IF EXISTS notes; DROP USER IF EXISTS {users}")
+        database.sql("DROP USER IF EXISTS reader")
+        drop_notes(database)

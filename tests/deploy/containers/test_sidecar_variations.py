@@ -171,9 +171,10 @@ def test_a_static_role_keeps_its_trigger(create):
         wait_until("gunicorn to restart", lambda: project.log("app").count("Booting worker") > count)
         wait_until("a write", lambda: project.post("probe").user == "myapp")
 
-    project.type(role.splitlines()[-1].replace("24h", "20s"))
+    # The shorter period makes a rotation due at once, and OpenBao refuses a requested one that coincides with it.
     project.type(rotation)
     wait_for_restarts(1)
+    project.type(role.splitlines()[-1].replace("24h", "20s"))
     with project.traffic() as posts:
         for count in range(2, 7):
             wait_for_restarts(count)

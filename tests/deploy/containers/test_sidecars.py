@@ -18,6 +18,7 @@ from box import TOP, run, wait_until
 from compose_stack import StackApp
 from daemons import ask
 from login_methods import Jwt, Kubernetes
+from manual import drop_notes
 from servers import free_port
 from stand import Stand
 from manifests import KUBERNETES, NOMAD, of_kind
@@ -37,11 +38,12 @@ class WorkloadIdentity(Jwt):
 
 @pytest.fixture(scope="module")
 def stand(scratch, pair):
-    """Under the names that provision.py gives by default."""
+    """Under the names that provision.py gives by default. The tests of the manual need those names later, on the same database."""
     stand = Stand(scratch, pair, f"{TOP}/build/test-logs")
     stand.names = provision.Names()
-    return stand.provision(default_ttl="1h", max_ttl="2h",
-                           dbinfo={"host": "127.0.0.1", "port": pair.mariadb.port, "database": "notes"})
+    yield stand.provision(default_ttl="1h", max_ttl="2h",
+                          dbinfo={"host": "127.0.0.1", "port": pair.mariadb.port, "database": "notes"})
+    drop_notes(pair.mariadb)
 
 
 def make_roles(stand, method, file):
