@@ -171,10 +171,11 @@ def test_a_static_role_keeps_its_trigger(create):
         wait_until("gunicorn to restart", lambda: project.log("app").count("Booting worker") > count)
         wait_until("a write", lambda: project.post("probe").user == "myapp")
 
-    # The shorter period makes a rotation due at once, and OpenBao refuses a requested one that coincides with it.
+    # The shorter period can make a rotation due at once, and OpenBao refuses a requested one that coincides with it.
     project.type(rotation)
     wait_for_restarts(1)
     project.type(role.splitlines()[-1].replace("24h", "20s"))
+    project.type(rotation.splitlines()[-1])  # The agent reads the new period.
     with project.traffic() as posts:
         for count in range(2, 7):
             wait_for_restarts(count)
