@@ -272,7 +272,8 @@ def test_owner_outside_the_user_database_may_have_the_files_group(site):
     site.change("second", kept, foreign, sticky)
     site.assert_readers({kept: "staff banned", foreign: "", sticky: "staff"}, writers={sticky: "staff"})
     site.agent.stop()
-    assert [site.agent.log().count(f"{path}: the agent may not keep the file's owner") for path in (kept, foreign, sticky)] == [1, 1, 0]
+    for path, count in ((kept, 1), (foreign, 1), (sticky, 0)):
+        assert site.agent.log().count(f"{path}: the agent may not keep the file's owner") == count
 
 
 @pytest.mark.parametrize("site", ["root"], indirect=True)
