@@ -107,7 +107,7 @@ def test_signalled_program_keeps_the_grace_period_of_its_lease(site, is_certific
 def test_refused_path_is_named_until_it_is_corrected(site):
     site.start(site.db())
     site.reload(site.db(), secret("api", f"{site.names.kv1_mount}/typo"))
-    assert "permission denied" in site.wait_for_failure("api: no new version yet: ")
+    assert "api: no new version yet: " in site.wait_for_failure("permission denied")
     site.wait("db")
     site.reload(site.db(), site.api())
     site.wait()
