@@ -86,14 +86,16 @@ def test_recipe_boots_while_vault_is_sealed(own_stand, manager, disk):
     """The recipe's wait is shortened, and a command that copies the file stands in for the restart of the unit."""
     stand = own_stand.provision(dbinfo={"password": "old"})
     agent, file, in_use = stand.make_agent(), disk / "app.env", disk / "in-use"
+    in_use.touch()  # A new copy would get the file's read-only mode.
+    stand.ids.give(in_use, agent.uid, 0o600)
     stand.ids.give(disk, agent.uid, 0o700)
     text = block("Booting while Vault is sealed", "hcl").replace('"30s"', '"2s"').replace("secret/app", stand.names.kv1_path)
-    text = re.sub(r"unit = .*\"", f'exec = ["cp", "--no-preserve=mode", "{file}", "{in_use}"]', text)
+    text = re.sub(r"unit = .*\"", f'exec = ["cp", "{file}", "{in_use}"]', text)
     agent.config = None
     agent.configure(text.replace("/var/lib/leasekeeper", str(disk)).replace("myapp", str(stand.ids.app_group)))
     agent.write_credentials()
     agent.start()
-    wait_until("the hook", lambda: in_use.exists() and "old" in in_use.read_text())
+    wait_until("the hook", lambda: "old" in in_use.read_text())
     assert agent.stop() == 0
 
     shutil.rmtree(agent.state)
@@ -106,4 +108,4 @@ def test_recipe_boots_while_vault_is_sealed(own_stand, manager, disk):
 
     stand.bao.unseal()
     manager.wait_for("all required secrets are published")
-    wait_until("the hook", lambda: in_use.exists() and in_use.read_text() == 'PASSWORD="new"\n')
+    wait_until("the hook", lambda: in_use.read_text() == 'PASSWORD="new"\n')
