@@ -19,6 +19,7 @@ from programs import bao_program
 from servers import free_port
 
 EXAMPLES = Path(TOP, "docs/examples/ansible")
+SETTINGS = "roles/leasekeeper_settings/defaults/main.yml"
 CONFIG = "/etc/leasekeeper/agent.hcl"
 SECRET_ID = "/etc/credstore.encrypted/leasekeeper.secret-id"
 # Records each program's arguments and environment, and all that is written, with the path of the file.
@@ -159,8 +160,8 @@ class Fleet:
         self.edit("inventory.yml", yaml.safe_dump({"all": {"hosts": {host.alias: host.variables() for host in self.hosts}}}))
         self.replace("agent.hcl.j2", {'"database/creds/notes"': f'"{names.creds_path}"\n  grace = "2s"\n  mint_burst = 20',
                                       "kv/notes/dbinfo": names.kv1_path})
-        self.replace("group_vars/all.yml", {"https://vault.example.org:8200": self.stand.bao.address,
-                                            "role: notes": f"role: {names.role}", "command: vault": f"command: {bao_program()}"})
+        self.replace(SETTINGS, {"https://vault.example.org:8200": self.stand.bao.address,
+                                "role: notes": f"role: {names.role}", "command: vault": f"command: {bao_program()}"})
 
     def remove(self):
         for host in self.hosts:

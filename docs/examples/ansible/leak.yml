@@ -9,6 +9,7 @@
   hosts: all
   become: true
   gather_facts: false
+  roles: [leasekeeper_settings]
   vars:
     names: "{{ leaked | default('') | split(',') | map('trim') | select | list }}"
 
@@ -33,5 +34,5 @@
 
     - name: Wait until the old versions are out of use and revoked
       ansible.builtin.command:
-        argv: "{{ ['leasekeeper', 'wait', '-strict', '-timeout', leaked_timeout | default('10m')] + names }}"
+        argv: "{{ ['leasekeeper', 'wait', '-strict', '-timeout', leaked_timeout] + names }}"
       changed_when: false

@@ -1,6 +1,5 @@
 ---
-# Settings for install.yml. Override them in group_vars/GROUP.yml, or for a host.
-# Ansible prefers this file to a group's `vars` in the inventory file, so those have no effect.
+# Settings for the playbooks. They are a role's defaults, so that any variable of a group or host overrides them.
 
 # The agent's Debian package, on the machine that runs Ansible.
 leasekeeper_package: leasekeeper-agent.deb
@@ -23,3 +22,6 @@ leasekeeper_check_url: ""
 # The agent refuses to reload another Vault address, namespace, login method or state_dir, because it may lose its token and leases.
 # If you intend such a change, run the playbook once with: -e leasekeeper_force_restart=true
 leasekeeper_force_restart: false
+
+# How long leak.yml waits for the old versions to be out of use and revoked.
+leaked_timeout: 10m
