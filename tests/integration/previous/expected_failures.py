@@ -17,10 +17,7 @@ class Failure:
     reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
 
 
-EXPECTED: dict[str, Failure] = {
-    "test_completion.py::test_help_has_the_synopses_of_the_manual_and_fits_80_columns":
-        Failure("'wait [-strict] [-timeout DURATION] [NAME...]'", "succeeds once a change has reached the programs"),
-}
+EXPECTED: dict[str, Failure] = {}
 # Tests that must not run at all, such as one whose command line would now contact any agent on the host.
 NOT_RUN: set[str] = set()
 
