@@ -1,7 +1,7 @@
 """Something changes around a running agent, which must heal or report it without a reload or restart.
 
-A case that does neither belongs in "What health does not see" in docs/MONITORING.md. The rows for the client libraries are in
-tests/clients/pools/test_agent_changes.py, because they need that suite's drivers and toolchains.
+A case that does neither belongs in docs/develop/LIMITS.md, or in docs/MONITORING.md if it is common. The rows for the client libraries
+are in tests/clients/pools/test_agent_changes.py, because they need that suite's drivers and toolchains.
 """
 
 import shutil
