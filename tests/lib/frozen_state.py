@@ -8,6 +8,7 @@ the paths and what the fake Vault knew. The outputs of `directory` blocks belong
 because Git does not keep the sticky bit that marks a directory of links.
 """
 
+import contextlib
 import hashlib
 import json
 import os
@@ -54,6 +55,17 @@ def leave_lease_pending(agent: Agent) -> None:
     assert agent.edit('deliver_after = "1s"', 'deliver_after = "10m"').ask("POST", "reload").status == 200
     assert agent.ask("POST", "rotate/db").status == 202
     agent.wait_log("(rotate) will be delivered")
+
+
+def leave_watch_and_read_pending(agent: Agent, vault: Any) -> UnixConnection:
+    """Open a watch of "unread", and request a read of that secret, which fails. Return the watch, which the agent's stop ends."""
+    watch = UnixConnection(agent.socket)
+    watch.request("GET", "/agent/v1/watch?name=unread&consumer=watcher")
+    assert watch.getresponse().status == 200
+    vault.model.forbidden.add("kv/*")
+    assert agent.ask("POST", "rotate/unread").status == 202
+    servers.wait_until("the read to fail", lambda: agent.ask("GET", "health").json()["reasons"])
+    return watch
 
 
 def proxied_paths(blocks: str) -> Iterator[str]:
@@ -105,7 +117,7 @@ def restore_sets(agent: Agent, entries: dict[str, dict[str, str]]) -> None:
 
 def freeze(program: str, sample: Path, scratch: Any) -> None:
     blocks = (sample / "blocks.hcl").read_text()
-    with FakeVault(tls=False) as vault:
+    with FakeVault(tls=False) as vault, contextlib.ExitStack() as watches:
         agent = Agent(scratch, vault.address).configure(blocks)
         agent.program = program
         issuer = Path(vault.model.authority.ca_cert).read_text().strip()
@@ -120,6 +132,8 @@ def freeze(program: str, sample: Path, scratch: Any) -> None:
             for proxied in proxied_paths(blocks):
                 assert ask(UnixConnection(str(agent.dir / "agent.sock")), "GET", f"/v1/{proxied}").status == 200
             secrets = {n: agent.ask("GET", f"secrets/{n}?consumer=app").json() for n in ("db", "dbinfo", "tls")}
+            if "unread" in blocks:
+                watches.callback(leave_watch_and_read_pending(agent, vault).close)
         finally:
             agent.stop()
         world = {

@@ -1,6 +1,7 @@
 """State directories written by released versions open whole. frozen_state.py describes the samples."""
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -8,6 +9,7 @@ from directory_readers import sets_of
 from frozen_state import describe_sets, serve_issuers, thaw
 from daemons import Agent
 from releases import COMMITS
+from scene import forever
 import servers
 from vault import FakeVault
 
@@ -132,6 +134,24 @@ def test_pending_version_continues_its_wait(agent, vault):
     servers.wait_until("the replaced lease to be revoked", lambda: set(vault.model.leases) == {lease["id"]})
     assert json.loads(agent.read("db.json")) == json.loads(pending["data"])
     assert (agent.versions()["db"], vault.model.counts["mint"]) == (pending["number"], 0)
+
+
+def test_pending_read_is_reported_until_it_succeeds(agent, vault):
+    world = thaw("1.3.0-watches", agent, vault)
+    vault.script("kv/notes/dbinfo", forever({"status": 500}))
+    agent.start()
+    assert_adopted(agent, vault, world)
+    assert [entry["secret"] for entry in agent.status()["unfinished"] if entry["secret"]] == ["unread"]
+
+    vault.script("kv/notes/dbinfo", [])
+    servers.wait_until("the read", lambda: not any(entry["secret"] for entry in agent.status()["unfinished"]))
+
+
+def test_saved_watch_reveals_a_program_that_has_lost_access(agent, vault):
+    thaw("1.3.0-watches", agent, vault)
+    agent.edit('secret "unread"', 'secret "renamed"').start()
+    assert agent.ask("GET", "watch?name=unread&consumer=watcher").status == 403
+    assert f"unread: {os.geteuid()}/watcher still uses it" in " ".join(agent.ask("GET", "health").json()["reasons"])
 
 
 def test_every_state_file_has_a_format_version(agent, vault):
