@@ -19,6 +19,7 @@ from servers import TOP
 from stand import Stand
 from daemons import App
 from servers import Failed
+import plain_shell
 import provision
 import servers
 
@@ -173,6 +174,17 @@ class Machine:
             raise Failed(f"in the box, {command}: ended with {done.returncode}: {(done.stdout + done.stderr)[-2000:]}")
         return done.stdout
 
+    def try_paste(self, script: str, setup: str = "") -> subprocess.CompletedProcess:
+        """Run commands from the manual as a reader's shell does. The status is that of the first command that failed."""
+        return self.try_sh(f"cd && timeout 120 {plain_shell.command_line(script, setup)}")
+
+    def paste(self, script: str, setup: str = "") -> str:
+        """Like try_paste(), but return the output, and raise Failed if any command failed."""
+        done = self.try_paste(script, setup)
+        if done.returncode:
+            raise Failed(f"in the box, {script}: exited with {done.returncode}: {(done.stdout + done.stderr)[-2000:]}")
+        return done.stdout
+
     def put(self, path, text, mode="0644", owner="root:root"):
         self.sh(f"mkdir -p $(dirname {path}) && umask 077 && cat >{path} && chown {owner} {path} && chmod {mode} {path}", text)
 
@@ -316,7 +328,7 @@ certificate "tls" {{
             self.box.put("/etc/leasekeeper/vault-ca.pem", f.read())
         self.box.put("/etc/leasekeeper/agent.hcl", self.agent_config(), "0640", "root:leasekeeper")
         self.box.put("/etc/leasekeeper/role-id", provision.role_id(self.vault, self.stand.names), "0640", "root:leasekeeper")
-        self.box.sh("mkdir -p -m 0700 /etc/credstore.encrypted && systemd-creds encrypt --name=secret-id - "
+        self.box.sh("mkdir -p -m 0700 /etc/credstore.encrypted && systemd-creds encrypt --with-key=host --name=secret-id - "
                     "/etc/credstore.encrypted/leasekeeper.secret-id", provision.secret_id(self.vault, self.stand.names))
         at = [f"{self.box.listen}:{port}" for port in (self.app.port, self.app.tls_port)]
         self.box.put("/etc/default/notesd", f'NOTESD_LISTEN="http://{at[0]} https://{at[1]}"\n')

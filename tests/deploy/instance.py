@@ -27,7 +27,7 @@ class Instance:
         self.box.sh(f"cp /etc/leasekeeper/vault-ca.pem {self.etc}/")
         self.box.put(f"{self.etc}/agent.hcl", config)
         self.box.put(f"{self.etc}/role-id", provision.role_id(self.stand.vault, self.stand.names))
-        self.box.sh(f"systemd-creds encrypt --name=secret-id - /etc/credstore.encrypted/leasekeeper.{name}.secret-id",
+        self.box.sh(f"systemd-creds encrypt --with-key=host --name=secret-id - /etc/credstore.encrypted/leasekeeper.{name}.secret-id",
                     provision.secret_id(self.stand.vault, self.stand.names))
         self.box.drop_in(f"{self.unit}.socket", "[Socket]\nSocketGroup=notes\n")
 

@@ -6,10 +6,44 @@ from pathlib import Path
 
 import pytest
 
+import plain_shell
 from box import INSTALL, TOP, derive_image
 from manual import check_step, empty_servers, tutorial_steps
 
 DOC = "/usr/share/doc/leasekeeper"
+
+
+class Shell:
+    """A root shell that is logged in to Vault. It continues after a failure, as a reader's does."""
+
+    def __init__(self, box, exports):
+        self._box, self._exports = box, exports
+
+    def __call__(self, script, expected=None):
+        """Return the output of a script, which must succeed, or else print the expected text."""
+        done = self.attempt(script)
+        if expected is not None:
+            done.stderr = re.sub(rf"{plain_shell.MARK} .*\n", "", done.stderr)
+        check_step(script, expected, done)
+        assert "(warning)" not in done.stderr, f"{script}\n{done.stderr}"
+        return done.stdout
+
+    def attempt(self, script, setup=""):
+        """Run a script that may fail, and return its CompletedProcess."""
+        return self._box.try_paste(script, f"{self._exports}\n{setup}")
+
+    def refused(self, script, command=""):
+        """Run a script, in which Vault refuses the first `vault` command that contains `command`. The script must fail."""
+        self._box.sh("rm -rf /run/refused")
+        done = self.attempt(script, f"""vault() {{
+            if [[ "$*" == *{shlex.quote(command)}* ]] && mkdir /run/refused 2>/dev/null; then
+                VAULT_TOKEN=unknown command vault "$@"
+            else
+                command vault "$@"
+            fi
+        }}""")
+        assert done.returncode != 0 and "Code: 403" in done.stderr, f"{script}\n{done.stdout}{done.stderr}"
+        return done
 
 
 @pytest.fixture
@@ -21,7 +55,7 @@ def image(image):
 
 @pytest.fixture
 def paste(own_box, scratch, pair, request):
-    """Start an empty Vault, and return a function that runs a page's commands in a shell that is logged in to it."""
+    """Start an empty Vault, and return a Shell that is logged in to it."""
     box, name = own_box.box, "manual-" + re.sub(r"\W", "", request.node.name)[-12:]
     with empty_servers(scratch, pair.mariadb, name) as (server, variables, option_file):
         box.copy_in(server.program, "/usr/local/bin/vault")
@@ -32,12 +66,7 @@ def paste(own_box, scratch, pair, request):
         exports = "export " + shlex.join(f"{k}={v}" for k, v in {**variables, "VAULT_CACERT": "/etc/vault-ca.pem"}.items())
         box.sh(f"({exports}; vault login -no-print -)", token)
 
-        def run_step(script, expected=None):
-            done = box.try_sh(f"cd && timeout 120 bash -euo pipefail -c {shlex.quote(exports + ';' + script)}")
-            check_step(script, expected, done)
-            assert "(warning)" not in done.stderr, f"{script}\n{done.stderr}"
-            return done.stdout
-        yield run_step
+        yield Shell(box, exports)
 
 
 def reboot(box):

@@ -26,7 +26,7 @@ def running(own_box, tmp_path):
         "systemd", "tests/tests.mk", *BUILT)
     d.box.copy_in(tmp_path / "tree.tar", "/var/tmp/tree.tar")
     d.box.sh("mkdir /var/tmp/tree && tar -C /var/tmp/tree -xf /var/tmp/tree.tar")
-    d.box.sh(f"set -e; {MAKE}{code_of('README.md', 'make deps-build')}")
+    d.box.paste(code_of("README.md", "make deps-build"), MAKE)
     d.provision()
     d.configure()
     d.start()
@@ -47,7 +47,7 @@ def test_uninstall_stops_the_daemons_that_it_removes(running):
     assert box.sh("systemctl list-units --no-legend 'leasekeeper*' 'notesd*'") == ""
     box.sh(f"{MAKE}make uninstall")
 
-    box.sh(f"set -e; {MAKE}{code_of('README.md', 'make deps-build')}")
+    box.paste(code_of("README.md", "make deps-build"), MAKE)
     box.reboot()
     box.wait_up()
     running.wait_ready()
@@ -57,7 +57,7 @@ def test_uninstall_stops_the_daemons_that_it_removes(running):
 def test_units_reload_without_the_kill_program(running):
     box = running.box
     box.sh("rm /bin/kill && ! systemctl reload leasekeeperd")
-    box.sh(f"set -e; {MAKE}{code_of('README.md', 'make deps-build')}")
+    box.paste(code_of("README.md", "make deps-build"), MAKE)
     before = running.versions()["db"]
     box.sh(f"systemctl reload {' '.join(UNITS)}")
     wait_until("the rotation", lambda: running.versions()["db"] > before)
