@@ -3,11 +3,11 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
+#include "common/sys/proc_stat.h"
 
 #include <dirent.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
@@ -59,27 +59,14 @@ static bool read_memory(double *ret_virtual, double *ret_resident)
         return true;
 }
 
-/* proc(5), field 22 of stat: the start, in ticks after boot. The program's name before it may hold blanks and brackets. */
 static bool read_start_time(double *ret_realtime)
 {
-        FILE *file = fopen("/proc/self/stat", "re");
-        unsigned long long ticks;
-        char text[1024];
-        const char *after;
-        size_t len;
+        struct proc_stat stat;
 
-        if (!file)
+        if (proc_stat_read(PROC_STAT_SELF, &stat) < 0)
                 return false;
-        len = fread(text, 1, sizeof(text) - 1, file);
-        fclose(file);
-        text[len] = '\0';
-        after = strrchr(text, ')');
-        if (!after ||
-            sscanf(after + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu",
-                   &ticks) != 1)
-                return false;
-        *ret_realtime = ((double)clock_realtime_usec() - (double)clock_boottime_usec()) / (double)USEC_PER_SEC +
-                        (double)ticks / (double)sysconf(_SC_CLK_TCK);
+        *ret_realtime = ((double)clock_realtime_usec() - (double)clock_boottime_usec() + (double)stat.start_usec) /
+                        (double)USEC_PER_SEC;
         return true;
 }
 
