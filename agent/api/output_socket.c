@@ -5,13 +5,17 @@
 #include "agent/api/listener.h"
 #include "agent/api/operator_socket.h"
 #include "agent/api/socket.h"
+#include "agent/api/socket_absent.h"
 #include "agent/api/socket_audit.h"
 #include "agent/api/socket_cut_off.h"
+#include "agent/output/target.h"
 #include "agent/store/health.h"
 #include "common/http/server/http_server.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/sys/sdnotify.h"
+
+#define WATCHES_RECORD "watches"
 
 struct socket_listener {
         const struct listener_kind *kind;
@@ -71,6 +75,25 @@ static void on_change(struct store_secret *s, enum store_change change, void *ar
                 socket_audit_forget(o->audit, s);
 }
 
+static void load_watches(struct output_socket *o)
+{
+        struct targets *targets = o->ctx.targets;
+        cleanup_json json_t *record = targets ? target_claim_record(targets, WATCHES_RECORD, &o->watches_digest) : NULL;
+
+        o->cut_off = socket_cut_off_new(record);
+        o->absent = socket_absent_new(record);
+}
+
+static void save_watches(struct output_socket *o)
+{
+        cleanup_json json_t *record = json_object();
+        bool has_ended = socket_cut_off_pack(o->cut_off, record), has_absent = socket_absent_pack(o->absent, record);
+
+        if (o->ctx.targets)
+                target_put_record(o->ctx.targets, WATCHES_RECORD, has_ended || has_absent ? record : NULL,
+                                  &o->watches_digest);
+}
+
 static void socket_stop(void *self)
 {
         struct output_socket *o = self;
@@ -78,7 +101,7 @@ static void socket_stop(void *self)
         store_unsubscribe(o->ctx.store, on_change, o);
         socket_watch_end(o->watch);
         if (store_nth(o->ctx.store, 0)) /* A revoking stop has removed every secret, and must leave the state empty. */
-                socket_cut_off_save(o->cut_off);
+                save_watches(o);
         http_server_free(o->server);
         http_server_free(o->metrics_server);
         for (size_t i = 0; i < o->listeners_len; i++)
@@ -87,6 +110,7 @@ static void socket_stop(void *self)
         mem_free(o->listeners);
         socket_watch_free(o->watch);
         socket_cut_off_free(o->cut_off);
+        socket_absent_free(o->absent);
         socket_metrics_free(o->metrics);
         socket_audit_free(o->audit);
         mem_free(o);
@@ -100,8 +124,8 @@ static int socket_start(const struct output_context *ctx, void **ret_self)
 
         o->ctx = *ctx;
         o->audit = socket_audit_new(ctx);
-        o->cut_off = socket_cut_off_new(ctx->targets);
-        o->watch = socket_watch_new(ctx, o->audit, o->cut_off);
+        load_watches(o);
+        o->watch = socket_watch_new(ctx, o->audit, o->cut_off, o->absent);
         TAILQ_INIT(&o->reports);
         o->metrics = socket_metrics_new(ctx);
         store_subscribe(ctx->store, on_change, o);
@@ -133,7 +157,7 @@ static void socket_reconfigure(void *self, const struct config *config)
 
         o->ctx.config = config;
         socket_watch_resume(o->watch);
-        socket_cut_off_save(o->cut_off);
+        save_watches(o);
         for (size_t i = 0; i < o->listeners_len; i++)
                 if (o->listeners[i].kind->reconfigure)
                         o->listeners[i].kind->reconfigure(o->listeners[i].self);
@@ -141,9 +165,9 @@ static void socket_reconfigure(void *self, const struct config *config)
 
 static void socket_on_new_state_dir(void *self)
 {
-        const struct output_socket *o = self;
+        struct output_socket *o = self;
 
-        socket_cut_off_forget_saved(o->cut_off);
+        o->watches_digest = 0;
         for (size_t i = 0; i < o->listeners_len; i++)
                 if (o->listeners[i].kind == &for_operators && o->listeners[i].self)
                         operator_socket_reopen(o->listeners[i].self);
@@ -165,8 +189,9 @@ static void socket_troubles(void *self, struct health *h)
 static void socket_unfinished(void *self, json_t *list)
 {
         const struct output_socket *o = self;
+        cleanup_json json_t *refused = socket_cut_off_unfinished(o->cut_off, list);
 
-        socket_cut_off_unfinished(o->cut_off, list);
+        socket_absent_unfinished(o->absent, refused, list);
 }
 
 const struct output_kind output_socket = {
