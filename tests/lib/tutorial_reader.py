@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 
+import plain_shell
 from manual import check_step, empty_servers, has_rotated, replace_all
 from servers import TOP, Process, free_port, wait_until
 
@@ -27,8 +28,8 @@ def install_into(path):
 class Reader:
     """A shell that has only the installed files, the vault command and the mysql command."""
 
-    def __init__(self, home, prefix, variables):
-        self.home, self.prefix, self.daemons = home, prefix, {}
+    def __init__(self, home, prefix, server, variables):
+        self.home, self.prefix, self.server, self.daemons = home, prefix, server, {}
         self.ports = {port: free_port() for port in ("5000", "5443", "8271")}
         self.env = {**variables, "HOME": str(home), "RUNTIME_DIRECTORY": f"{home}/run",
                     "PATH": f"{prefix}/bin:{prefix}/sbin:{home}/bin:/usr/bin:/bin",
@@ -43,11 +44,11 @@ class Reader:
             'user = "notes"': f'user = "{os.geteuid()}"', 'group = "notes"': f'group = "{os.getegid()}"',
             'user = "myapp"': f'user = "{os.geteuid()}"', 'group = "myapp"': f'group = "{os.getegid()}"',
             "-g leasekeeper": f"-g {os.getegid()}", "/opt/myapp": self.home / "myapp",
-            "/etc/systemd": self.home / "systemd", "systemctl daemon-reload": "",
+            "/etc/systemd": self.home / "systemd", "systemctl daemon-reload": "true",
             **{f":{usual}": f":{ours}" for usual, ours in self.ports.items()}})
 
-    def run(self, script):
-        return subprocess.run(["bash", "-euo", "pipefail", "-c", WITHOUT_SYSTEMD + script], cwd=self.home, env=self.env,
+    def run(self, script, setup="", pass_fds=()):
+        return subprocess.run(plain_shell.arguments(script, WITHOUT_SYSTEMD + setup), cwd=self.home, env=self.env, pass_fds=pass_fds,
                               capture_output=True, text=True, check=False, timeout=120)
 
     def systemctl(self, unit):
@@ -83,7 +84,7 @@ class Reader:
 @contextlib.contextmanager
 def new_reader(scratch, pair, prefix, name):
     with empty_servers(scratch, pair.mariadb, name) as (server, variables, option_file):
-        reader = Reader(pathlib.Path(scratch.folder(name + "-home", os.geteuid(), 0o755)), prefix, variables)
+        reader = Reader(pathlib.Path(scratch.folder(name + "-home", os.geteuid(), 0o755)), prefix, server, variables)
         (reader.home / "bin/vault").symlink_to(server.program)
         (reader.home / "bin/mysql").symlink_to(shutil.which(pair.mariadb.client_program))
         (reader.home / ".my.cnf").write_text(option_file)
