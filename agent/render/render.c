@@ -166,6 +166,16 @@ static void warn_of_no_value(struct render *r, const struct secret *output)
                          reads_kv2(&r->target) ? "on KV version 2, write .Data.data.KEY; " : "");
 }
 
+/* The status repeats the warning for as long as it applies, so the log gets it only when it changes. */
+static void take_missing_keys(struct render *r, struct render_pass *p)
+{
+        if (p->missing_keys && (!r->missing_keys || strcmp(p->missing_keys, r->missing_keys) != 0))
+                log_warn(RENDER_MISSING_KEYS, r->cfg->destination, p->missing_keys);
+        mem_free(r->missing_keys);
+        r->missing_keys = p->missing_keys;
+        p->missing_keys = NULL;
+}
+
 static bool same_files(char *const *a, char *const *b)
 {
         while (a && b && *a && *b && strcmp(*a, *b) == 0)
@@ -348,6 +358,7 @@ void render_now(struct target *t)
                 target_delay(t);
         if (err == 0) {
                 warn_of_no_value(r, output);
+                take_missing_keys(r, &p);
                 child_config_free_list(r->written);
                 r->written = p.written;
                 p.written = NULL;
@@ -389,6 +400,7 @@ void render_done(struct target *t, bool is_removed)
         (void)is_removed; /* As with Vault Agent, the file of a removed template stays. */
         secret_free(r->variable);
         mem_free(r->kv1_text);
+        mem_free(r->missing_keys);
         file_watch_free(r->watch);
         child_config_free_list(r->files);
         child_config_free_list(r->written);

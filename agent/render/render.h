@@ -5,6 +5,9 @@
 #include "agent/output/target.h"
 #include "agent/render/render_config.h"
 
+#define RENDER_MISSING_KEYS \
+        "the output for %s lacks a value: %s; correct the template or the secret, or give a default with `or`"
+
 struct render {
         struct target target;
         const struct render_config *cfg;
@@ -13,6 +16,7 @@ struct render {
         char **written;          /* by writeToFile, in the last complete pass; NULL: none */
         struct secret *variable; /* of an env_template: "NAME=value"; NULL: none yet */
         char *kv1_text;          /* The digest of its text, while that is known to need KV version 1 but gets version 2; else NULL. */
+        char *missing_keys;      /* Names the missing keys that its last output printed, or is NULL. */
         uint64_t output_digest;  /* render_pass.digest of the last output that was written; 0: none since the start */
         uint64_t began_usec;     /* CLOCK_REALTIME: when it first ran */
         uint64_t waits_usec;     /* CLOCK_BOOTTIME: since when a secret has been missing; 0: none is */

@@ -78,7 +78,7 @@ static struct value member_of_map(struct run *r, struct value v, struct text nam
         if (r->error_on_missing_key)
                 run_fail(r, "there is no key \"%.*s\"%s%s", (int)name.len, name.p, origin ? " in " : "",
                          origin ? origin : "");
-        return v.type == VALUE_STRING_MAP ? value_text(TEXT("")) : (struct value){.type = VALUE_NIL};
+        return run_miss(r, v);
 }
 
 static struct value number_method(struct run *r, struct value v, struct text name, struct call c)
@@ -93,6 +93,12 @@ static struct value number_method(struct run *r, struct value v, struct text nam
                 return function_parse_int(r, &text, 1);
         made = function_parse_float(r, &text, 1);
         return made;
+}
+
+/* Outside `with`, the dot is empty, which is a mistake. The fields of an absent optionalSecret are empty on purpose. */
+static bool begins_at_dot(const struct node *n)
+{
+        return n->kind == NODE_FIELD || (n->kind == NODE_VARIABLE && text_is(n->names[0], "$"));
 }
 
 static struct value member(struct run *r, struct value dot, const struct node *at, struct value of, struct text name,
@@ -110,7 +116,7 @@ static struct value member(struct run *r, struct value dot, const struct node *a
         if (of.type == VALUE_NUMBER && (text_is(name, "String") || text_is(name, "Int64") || text_is(name, "Float64")))
                 return number_method(r, of, name, c);
         if (of.type == VALUE_NONE && !r->error_on_missing_key)
-                return of;
+                return !of.miss && begins_at_dot(at) ? run_miss(r, of) : of;
         if (of.type == VALUE_NONE || of.type == VALUE_NIL || of.type == VALUE_NIL_POINTER)
                 run_fail(r, "cannot read field \"%.*s\": the value before it is nil or missing", (int)name.len, name.p);
         if (c.len || c.piped)
@@ -303,6 +309,8 @@ static struct value eval_call(struct run *r, struct value dot, const struct node
                 r->function = f->name;
                 run_check_time(r);
                 made = f->call(r, args, len);
+                if (r->misses && !c.self)
+                        made.miss = run_miss_inherit(r, f, args, len, made);
                 release(r, &held);
                 r->function = NULL;
         }
@@ -473,9 +481,9 @@ static void walk_template(struct run *r, struct value dot, const struct node *n)
         walk_body(r, n->called.name, given);
 }
 
-struct text eval_template(struct run *r, struct text name, struct value dot)
+struct value eval_template(struct run *r, struct text name, struct value dot)
 {
-        struct build b = {.run = r}, *out = r->out;
+        struct build b = {.run = r, .is_nested = true}, *out = r->out;
         const char *function = r->function;
         const struct node *at = r->at;
         const struct value written = value_text((struct text){out->p, out->len});
@@ -488,7 +496,7 @@ struct text eval_template(struct run *r, struct text name, struct value dot)
         r->out = out;
         r->function = function;
         r->at = at;
-        return build_done(&b);
+        return (struct value){.type = VALUE_STRING, .miss = b.miss, .text = build_done(&b)};
 }
 
 static enum flow walk(struct run *r, struct value dot, const struct node *n)
@@ -512,8 +520,11 @@ static enum flow walk(struct run *r, struct value dot, const struct node *n)
         case NODE_ACTION:
                 v = eval_pipe(r, dot, n->pipe);
                 r->at = n;
-                if (n->pipe->names_len == 0)
-                        print_result(r->out, v);
+                if (n->pipe->names_len > 0)
+                        break;
+                print_result(r->out, v);
+                if (r->misses)
+                        run_miss_print(r, r->out, n->pipe, v);
                 break;
         case NODE_IF:
         case NODE_WITH: flow = walk_if(r, dot, n); break;

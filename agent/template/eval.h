@@ -5,6 +5,6 @@
 #include "agent/template/run.h"
 
 void eval_run(struct run *r); /* all of the template, into r->out. Ends by run_fail() where it cannot */
-struct text eval_template(struct run *r, struct text name, struct value dot); /* a defined one, as text */
+struct value eval_template(struct run *r, struct text name, struct value dot); /* a defined one, as text */
 
 #endif

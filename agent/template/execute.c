@@ -44,6 +44,7 @@ int template_execute(const struct template *t, const struct template_world *worl
 {
         struct run *r = mem_new(sizeof(*r));
         struct build out = {.run = r};
+        char *missing;
         int result;
 
         r->t = t;
@@ -60,6 +61,11 @@ int template_execute(const struct template *t, const struct template_world *worl
                 *ret_output = secret_new_from(build_done(&out).p, out.len);
         else if (result < 0)
                 *ret_error = r->error;
+        missing = run_miss_finish(r);
+        if (result == 0 && options && options->ret_missing)
+                *options->ret_missing = missing;
+        else
+                mem_free(missing);
         arena_free(r->arena);
         mem_free(r);
         return result;

@@ -249,5 +249,5 @@ struct value function_execute_template(struct run *r, struct value *a, size_t le
 {
         if (len > 2)
                 run_fail(r, "expected a name and one value");
-        return value_text(r->execute(r, a[0].text, len > 1 ? value_plain(a[1]) : (struct value){.type = VALUE_NONE}));
+        return r->execute(r, a[0].text, len > 1 ? value_plain(a[1]) : (struct value){.type = VALUE_NONE});
 }

@@ -191,5 +191,7 @@ struct value function_write_to_file(struct run *r, struct value *a, size_t len)
                                     .bytes = build_done(&content).p,
                                     .len = content.len};
         run_write(r, &w);
+        if (r->misses)
+                run_miss_print(r, NULL, r->at, a[len - 1]);
         return value_text(TEXT(""));
 }

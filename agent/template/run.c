@@ -11,20 +11,19 @@
 #include "agent/template/unicode.h"
 #include "common/mem.h"
 
-#define SHOWN_MAX          160
 #define ANSWER_CHARGE_NSEC UINT64_C(50000000)
 
 /*
  * The text of the template itself: where it is a literal, it names path and key. Of "key=value" the key alone is shown: somebody
  * may have written a password there.
  */
-static void name_place(const struct run *r, char *out, size_t cap)
+void run_quote(const struct run *r, const struct node *n, char out[RUN_QUOTE_LEN])
 {
-        struct text shown = tree_source(r->t, r->at);
+        struct text shown = tree_source(r->t, n);
         bool hidden = false;
         size_t len = 0, i;
 
-        for (i = 0; i < shown.len && len + 8 < cap; i++) {
+        for (i = 0; i < shown.len && len + 8 < RUN_QUOTE_LEN; i++) {
                 char c = shown.p[i];
 
                 if (hidden && c == '\\')
@@ -44,14 +43,14 @@ static void name_place(const struct run *r, char *out, size_t cap)
 
 _Noreturn static void leave(struct run *r, int code, const char *what)
 {
-        char place[SHOWN_MAX + 8];
+        char place[RUN_QUOTE_LEN];
         unsigned line, column;
 
         mem_free(r->error);
         r->code = code;
         if (r->at) {
                 tree_place(r->t, r->at, &line, &column);
-                name_place(r, place, sizeof(place));
+                run_quote(r, r->at, place);
                 r->error = mem_printf("%s:%u:%u: %s%s%s (in: %s)", tree_name(r->t), line, column,
                                       r->function ? r->function : "", r->function ? ": " : "", what, place);
         } else

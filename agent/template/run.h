@@ -14,13 +14,18 @@
 #define RUN_CPU_MSEC    700       /* the default; leaves time to finish one library call and wipe the memory within a second */
 #define RUN_DEPTH_MAX   2500      /* of blocks, expressions and templates within each other: what the stack holds */
 #define RUN_NESTING_MAX 200       /* lists in lists, expressions in expressions */
+#define RUN_QUOTE_LEN   168       /* of an expression in a message */
 
+struct function;
 struct node;
+struct run_misses;
 
 struct build { /* a text that is put together; "" at first */
         struct run *run;
         char *p;
         size_t len, room;
+        bool is_nested; /* It collects the result of executeTemplate, which may never be printed. */
+        uint32_t miss;  /* The mark for that result. */
 };
 
 struct variable {
@@ -46,7 +51,7 @@ struct run {
         const struct template_world *world;
         bool error_on_missing_key;
         struct arena *arena;
-        struct text (*execute)(struct run *r, struct text name, struct value dot); /* a defined template, as text */
+        struct value (*execute)(struct run *r, struct text name, struct value dot); /* a defined template, as text */
         struct build *out;                                                         /* where text goes now */
         const struct node *at; /* what is being evaluated, for errors */
         const char *function;  /* the one that runs, for errors; NULL: none */
@@ -70,6 +75,7 @@ struct run {
         struct value_map scratch;
         struct value_map draws; /* for each call of sprig_randInt, the index of its last random number */
         const char *identity;   /* as in struct template_options */
+        struct run_misses *misses; /* NULL until a key is missing */
         jmp_buf escape;
         int code;
         char *error;
@@ -106,6 +112,14 @@ void build_char(struct build *b, char c);
 void build_repeat(struct build *b, char c, size_t count);
 void build_rune(struct build *b, uint32_t c);
 struct text build_done(const struct build *b);
+void run_quote(const struct run *r, const struct node *n, char out[RUN_QUOTE_LEN]); /* the node's text, for a message */
+
+/* run_miss.c. Call run_miss_inherit() and run_miss_print() only if r->misses is set. */
+struct value run_miss(struct run *r, struct value of); /* the marked result of a failed lookup in a map, or in nothing */
+uint32_t run_miss_inherit(struct run *r, const struct function *f, const struct value *args, size_t len,
+                          struct value made); /* the mark for the result of a call */
+void run_miss_print(struct run *r, struct build *out, const struct node *at, struct value v); /* out: NULL for writeToFile */
+char *run_miss_finish(struct run *r); /* New: names the printed missing keys; NULL if there are none. */
 
 /* run_ask.c: what the world is asked for. args: the path, then "key=value"... What is not there yet is nothing */
 struct value run_answer(struct run *r, enum template_ask_kind kind, struct value *args, size_t len);

@@ -74,7 +74,7 @@ static void append_range(struct run *r, struct value to, const struct value_list
 
 static struct value item_of(struct value v)
 {
-        return value_is_missing(v) ? nil : v;
+        return value_is_missing(v) ? (struct value){.type = VALUE_NIL, .miss = v.miss} : v;
 }
 
 static struct value list(struct run *r, struct value *a, size_t len)

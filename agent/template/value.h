@@ -35,6 +35,7 @@ enum value_type {
 
 struct value {
         enum value_type type;
+        uint32_t miss; /* The mark of the missing keys that it was made from, or 0; see run_miss.c. */
         union {
                 bool flag;
                 int64_t i;  /* INT, INT64 */

@@ -6,6 +6,7 @@
 #include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 #include "tests/verify/fuzz/fuzz.h"
 
 #define VALUE "tHe-VaLuE" /* of a secret: no error quotes it */
@@ -16,6 +17,7 @@ struct world {
         const char *json;
         size_t json_len;
         unsigned passes;
+        bool has_value_in_path; /* Paths are not hidden. */
 };
 
 static int answer(void *context, const struct template_ask *ask, struct template_reply *ret, char **ret_error)
@@ -23,6 +25,7 @@ static int answer(void *context, const struct template_ask *ask, struct template
         struct world *w = context;
 
         (void)ret_error;
+        w->has_value_in_path |= strstr(ask->path, VALUE) != NULL;
         if (w->passes == 0 || !ask->path[0])
                 return 0;
         ret->data = w->json;
@@ -49,15 +52,19 @@ static void execute(const struct template *t, struct world *w)
 {
         const struct template_world world = {
                 .context = w, .answer = answer, .environment = environment, .write = write_file};
-        const struct template_options options = {.error_on_missing_key = w->passes == 2};
+        char *error = NULL, *missing = NULL;
+        const struct template_options options = {.error_on_missing_key = w->passes == 2, .ret_missing = &missing};
         struct secret *out = NULL;
-        char *error = NULL;
         int r = template_execute(t, &world, &options, &out, &error);
 
         must((r == 0) == (out != NULL) && (r < 0) == (error != NULL));
         must(!error || strncmp(error, "fuzz:", 5) == 0);
         must(!error || !strstr(error, VALUE) || memmem(w->text, w->text_len, VALUE, strlen(VALUE)));
         must(secret_len(out) <= TEMPLATE_OUTPUT_MAX);
+        must(!missing || (r == 0 && strncmp(missing, "fuzz:", 5) == 0 && utf8_is_valid(missing, strlen(missing))));
+        must(!missing || !strstr(missing, VALUE) || w->has_value_in_path ||
+             memmem(w->text, w->text_len, VALUE, strlen(VALUE)));
+        mem_free(missing);
         secret_free(out);
         mem_free(error);
 }
