@@ -42,7 +42,7 @@ static int may_create(const char *path, bool creates_parents)
 static bool may_make_writable(const char *path, const struct stat *st, const struct fs_owner *owner)
 {
         bool may_own =
-                st->st_uid == geteuid() || (st->st_uid == owner->uid && st->st_nlink == 1 && place_has_cap_chown());
+                st->st_uid == geteuid() || (st->st_uid == owner->uid && st->st_nlink == 1 && config_has_cap_chown());
         struct statvfs fs;
 
         return may_own && (st->st_mode & (S_IRUSR | S_IWUSR)) && may_access(path, W_OK) == -EACCES &&
@@ -74,7 +74,7 @@ static int may_write(const char *path, const struct fs_owner *owner, unsigned fl
 
 void check_writable(struct check_row *row, const char *path, const struct fs_owner *owner, unsigned flags)
 {
-        cleanup_free char *refusal = place_explain_owner(owner);
+        cleanup_free char *refusal = config_explain_owner(owner);
         int r;
 
         if (fs_is_null(path))

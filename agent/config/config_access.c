@@ -1,19 +1,25 @@
-/* agent/config/config_access.c: for -check as root, whether the user of a packaged unit can read the files that the configuration names. */
+/* agent/config/config_access.c: whether the agent's user can read the files that the configuration names, and set their owners. */
 #include "agent/config/config_read.h"
 
 #include <errno.h>
 #include <grp.h>
 #include <limits.h>
+#include <linux/capability.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/fs/fs.h"
 #include "common/mem.h"
 
 #define UNIT_DIR      "/etc/leasekeeper"
 #define INSTANCES_DIR "/etc/leasekeeper.d"
 #define UNIT_USER     "leasekeeper"
+
+#define OWNER_WARNINGS_MAX 10 /* Many outputs with one group must not crowd out the errors. */
 
 struct identity {
         uid_t uid;
@@ -164,4 +170,48 @@ void config_check_key_access(struct config_reader *r, const struct hcl_node *bod
         cleanup_free char *where = r->access ? config_where(config_member(body, key)) : NULL;
 
         config_check_access(r, where, key, path);
+}
+
+bool config_has_cap_chown(void)
+{
+        struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+        struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
+
+        return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & CAP_TO_MASK(CAP_CHOWN));
+}
+
+char *config_explain_owner(const struct fs_owner *owner)
+{
+        if (geteuid() == 0 || config_has_cap_chown())
+                return NULL;
+        if (owner->uid != (uid_t)-1 && owner->uid != geteuid())
+                return mem_printf(
+                        "only root can give a file to user %u; set group instead of user, or give the agent CAP_CHOWN",
+                        (unsigned)owner->uid);
+        if (owner->gid != (gid_t)-1 && owner->gid != getegid() && !group_member(owner->gid))
+                return mem_printf(
+                        "the agent is not a member of group %u; add that group with SupplementaryGroups= in "
+                        "its unit, with usermod -aG %u USER, or with group_add in Compose, and restart the agent",
+                        (unsigned)owner->gid, (unsigned)owner->gid);
+        return NULL;
+}
+
+/* This is only a warning, because the agent may run as another user, or its unit may add the group. */
+void config_check_owner(struct config_reader *r, const char *where, const char *path, uid_t uid, gid_t gid)
+{
+        cleanup_free char *directory = NULL, *refusal = NULL;
+        struct fs_owner owner = {.uid = uid, .gid = gid};
+        struct stat st;
+
+        if (!config_flags()->is_check || r->depth != CONFIG_FULL || r->owner_warnings == OWNER_WARNINGS_MAX)
+                return;
+        directory = config_folder_of(path);
+        if (fs_stat(directory, FS_FOLLOW, &st) == 0 && (st.st_mode & S_ISGID) && st.st_gid == gid)
+                owner.gid = (gid_t)-1; /* A new file gets that group from its directory. */
+        refusal = config_explain_owner(&owner);
+        if (!refusal || fs_is_null(path))
+                return;
+        r->owner_warnings++;
+        config_warn_at(r, where, "%.200s cannot be written if the agent has the user and groups of this check: %s",
+                       path, refusal);
 }

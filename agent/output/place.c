@@ -5,12 +5,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
-#include <linux/capability.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
+#include "agent/config/config_read.h"
 #include "common/log.h"
 #include "common/mem.h"
 
@@ -191,29 +190,6 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
         return r;
 }
 
-bool place_has_cap_chown(void)
-{
-        struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-        struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
-
-        return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & CAP_TO_MASK(CAP_CHOWN));
-}
-
-char *place_explain_owner(const struct fs_owner *owner)
-{
-        if (geteuid() == 0 || place_has_cap_chown())
-                return NULL;
-        if (owner->uid != (uid_t)-1 && owner->uid != geteuid())
-                return mem_printf(
-                        "only root can give a file to user %u; set group instead of user, or give the agent CAP_CHOWN",
-                        (unsigned)owner->uid);
-        if (owner->gid != (gid_t)-1 && owner->gid != getegid() && !group_member(owner->gid))
-                return mem_printf("the agent is not a member of group %u; add that group with SupplementaryGroups= in "
-                                  "its unit, or with group_add in Compose",
-                                  (unsigned)owner->gid);
-        return NULL;
-}
-
 /* Unlike a new file, this keeps the group and the mode bits that the file's reader was given. */
 static bool close_to_others(const struct place *p, const struct fs_file *files, size_t len)
 {
@@ -245,7 +221,7 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
         if (err == 0)
                 place_check_acl(p->path, p->path, acl);
         if (err == -EPERM)
-                *ret_error = place_explain_owner(&p->owner);
+                *ret_error = config_explain_owner(&p->owner);
         return err == PLACE_SAME && was_open ? 0 : err;
 }
 

@@ -41,9 +41,7 @@ struct place_receipt { /* What place_stamp() would return just after a write. */
  */
 int place_write(const struct place *p, const struct fs_file *files, size_t len, struct place_receipt *ret_receipt, char **ret_error);
 bool place_has_files(const struct place *p, const struct fs_file *files, size_t len); /* Is the directory up to date? */
-bool place_has_cap_chown(void);
-char *place_explain_owner(const struct fs_owner *owner); /* New: why the agent cannot give a file to this owner, or NULL. */
-void place_warn_not_in_place(const char *name);          /* An existing file had to be replaced despite in_place. */
+void place_warn_not_in_place(const char *name);                                   /* An existing file had to be replaced despite in_place. */
 void place_check_acl(const char *name, const char *path, const struct fs_acl *before); /* Warns if a write has lost an entry. */
 int place_remove(const char *path, bool is_directory); /* 0 also where there is nothing */
 /*

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from agent_support import TEMPLATE
+from capabilities import with_cap_chown
 from daemons import Agent, base_env
 from lease_support import CALM
 from servers import wait_until
@@ -17,7 +18,8 @@ def wait_log(agent, text):
 
 
 @pytest.mark.root
-@pytest.mark.parametrize(("key", "advice"), [("group", "not a member of group 4242; add that group with SupplementaryGroups="),
+@pytest.mark.parametrize(("key", "advice"), [("group", "not a member of group 4242; add that group with SupplementaryGroups= "
+                                                       "in its unit, with usermod -aG 4242 USER"),
                                              ("user", "only root can give a file to user 4242; set group")])
 def test_owner_that_the_agent_cannot_set(stand, key, advice):
     stand.provision(**CALM)
@@ -25,6 +27,38 @@ def test_owner_that_the_agent_cannot_set(stand, key, advice):
     path = os.path.join(os.path.dirname(agent.socket), "out")
     agent.config.top_extra = f'secret "a" {{ path = "{stand.names.kv1_path}"  file "{path}" {{ {key} = "4242" }} }}'
     wait_log(agent.start(ready=False), advice)
+
+
+OUTPUTS = {"file": 'secret "a" { path = "kv/a"  file "@/dir/out" { allow_disk = true  OWNER } }',
+           "directory": 'secret "a" { path = "kv/a"  directory "@/dir/out" { allow_disk = true  OWNER } }',
+           "template": 'template { contents = "a"  destination = "@/dir/out"  OWNER }'}
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("output", OUTPUTS)
+def test_check_as_the_agents_user_warns_of_an_owner_that_it_cannot_set(scratch, output):
+    agent = Agent(scratch, "https://127.0.0.1:1", user=scratch.ids.agent)
+    directory = agent.dir / "dir"
+    directory.mkdir()
+
+    def warnings(owner, prefix=agent.prefix, flag="-check"):
+        agent.configure(OUTPUTS[output].replace("OWNER", owner))
+        done = subprocess.run([*prefix, agent.program, flag, "-config", agent.config_file], env=base_env(), capture_output=True,
+                              text=True, check=False, timeout=60)
+        assert done.returncode == 0 and done.stdout.startswith("Valid"), done.stdout + done.stderr
+        return [line for line in done.stderr.splitlines() if "4242" in line]
+
+    group, user = 'group = "4242"', 'user = "4242"'
+    (warning,) = warnings(group)
+    assert f"{directory}/out" in warning and "usermod -aG 4242" in warning and warning.endswith("(warning)")
+    assert "only root can give a file to user 4242" in warnings(user)[0]
+    assert warnings(group, scratch.ids.prefix(agent.uid, [4242])) == []
+    assert warnings(user, with_cap_chown(agent.prefix)) == []
+    assert warnings(group, prefix=[]) == []
+    assert warnings(group, flag="-check=syntax") == []
+    os.chown(directory, agent.uid, 4242)
+    directory.chmod(0o2755)  # New files get the directory's group.
+    assert warnings(group) == []
 
 
 def test_plain_http_to_a_tls_port(scratch, pair):
