@@ -52,7 +52,8 @@ class Site:
 
     def __init__(self, scratch, vault, identity):
         self.vault, self.blocks = vault, []
-        self.agent = Agent(scratch, vault.address, user=None if identity == "root" else scratch.ids.agent, groups=[STAFF])
+        user = {"root": None, "known": KNOWN.pw_uid}.get(identity, scratch.ids.agent)
+        self.agent = Agent(scratch, vault.address, user=user, groups=[STAFF])
         if identity == "cap_chown":
             self.agent.prefix = with_cap_chown(self.agent.prefix)
         self.top = Path(scratch.folder(f"{self.agent.name}-acls", self.agent.uid, 0o755))
@@ -235,6 +236,17 @@ def test_group_that_cannot_be_kept_passes_on_only_its_own_access(site):
     site.assert_readers(expected | backups(expected) | {configured: "staff banned"})
     site.agent.wait_log(f"{site.top}/plain/out: the agent may not keep the file's group, {FOREIGN}")
     assert "public/out: the agent may not" not in site.agent.log()
+
+
+@pytest.mark.parametrize("site", ["known"], indirect=True)
+def test_agent_that_cannot_keep_the_group_of_its_own_file_is_no_lost_owner(site):
+    """A lost owner's group would get read access. The agent must be in the user database to have a known group."""
+    del site.people["known"]
+    path = site.template(site.file("private", TEMPLATES["private"]._replace(gid=FOREIGN)))
+    site.start(path)
+    site.assert_readers({path: ""})
+    site.agent.stop()
+    assert "may not keep the file's owner" not in site.agent.log()
 
 
 def test_owner_that_cannot_be_kept_still_reads_through_its_group(site):
