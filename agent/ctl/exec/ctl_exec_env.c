@@ -383,6 +383,11 @@ bool exec_env_is_whole(const struct exec_env *env)
         return true;
 }
 
+bool exec_env_is_news(const struct exec_env *env, size_t i)
+{
+        return env->givers[i].is_news;
+}
+
 bool exec_env_has_news(const struct exec_env *env)
 {
         for (size_t i = 0; i < env->len; i++) {
