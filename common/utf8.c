@@ -1,6 +1,8 @@
 /* common/utf8.c: validates, counts and encodes UTF-8. */
 #include "common/utf8.h"
 
+#include <string.h>
+
 /* RFC 3629, 4. */
 size_t utf8_one(const char *text, size_t len)
 {
@@ -61,4 +63,14 @@ size_t utf8_chars(const char *text, size_t len)
                 if (((unsigned char)text[i] & 0xc0) != 0x80)
                         chars++;
         return chars;
+}
+
+char *utf8_repair(char *text)
+{
+        size_t len = strlen(text);
+
+        for (size_t at = 0; at < len; at += utf8_one(text + at, len - at))
+                if (utf8_one(text + at, len - at) == 0)
+                        text[at] = '?';
+        return text;
 }

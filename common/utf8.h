@@ -10,5 +10,6 @@ size_t utf8_one(const char *text, size_t len); /* bytes of the first code point;
 size_t utf8_write(uint32_t c, char out[4]); /* one code point, no surrogate; how many bytes it has */
 bool utf8_is_valid(const char *text, size_t len); /* RFC 3629: no surrogates, no overlong forms */
 size_t utf8_chars(const char *text, size_t len); /* code points of valid UTF-8 */
+char *utf8_repair(char *text); /* Replaces each invalid byte with '?', in place. Return: text. */
 
 #endif

@@ -14,6 +14,7 @@
 #include "common/loop/loop.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "common/utf8.h"
 
 struct runner {
         pid_t pid;
@@ -244,5 +245,8 @@ char *runner_end_trouble(const struct runner_end *end)
                 what = mem_printf("exit code %d", end->exit_code);
         else
                 return NULL;
-        return len > 0 ? mem_printf("%s: %.*s", what, (int)(len < 200 ? len : 200), line) : mem_strdup(what);
+        if (len == 0)
+                return mem_strdup(what);
+        /* Health and status are JSON. The program may use another encoding, and the cut may split a character. */
+        return utf8_repair(mem_printf("%s: %.*s", what, (int)(len < 200 ? len : 200), line));
 }

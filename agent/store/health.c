@@ -6,6 +6,7 @@
 #include "agent/config/config.h"
 #include "agent/store/policy.h"
 #include "common/mem.h"
+#include "common/utf8.h"
 
 #define NAMED_MAX 20 /* ten thousand names help nobody, and cost each time */
 
@@ -13,7 +14,7 @@ static void add_line(struct health *h, char *line)
 {
         if (!h->reasons)
                 h->reasons = json_array();
-        json_array_append_new(h->reasons, json_string(line));
+        json_array_append_new(h->reasons, json_string(utf8_repair(line)));
         mem_free(line);
 }
 

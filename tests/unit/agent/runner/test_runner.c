@@ -276,6 +276,7 @@ static void each_way_to_fail_has_its_words(void **state)
                 {{.timed_out = true, .signo = SIGKILL, .output = ""}, "timed out"},
                 {{.exit_code = 2, .output = "usage\nno file \n\n", .output_len = 16}, "exit code 2: no file"},
                 {{.exit_code = 2, .output = "\n \n", .output_len = 3}, "exit code 2"},
+                {{.exit_code = 2, .output = "gr\xf6n \xc3\xa9\xc3", .output_len = 8}, "exit code 2: gr?n \xc3\xa9?"},
         };
 
         for (size_t i = 0; i < array_len(cases); i++) {

@@ -111,6 +111,17 @@ static void twenty_names_are_enough(void **state)
         assert_string_equal(json_string_value(json_array_get(reasons, 20)), "9980 not named here: nothing valid");
 }
 
+static void reason_that_is_not_utf8_is_still_shown(void **state)
+{
+        struct health h = {.tells_all = true};
+        cleanup_free char *lines = NULL;
+
+        (void)state;
+        health_of_secret(&h, &db, "not written to its file", "/srv/gr\xf6n/\xc3\xa9\xc3");
+        lines = lines_of(&h);
+        assert_string_equal(lines, "db: /srv/gr?n/\xc3\xa9?\n");
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -119,6 +130,7 @@ int main(void)
                 cmocka_unit_test(nobody_in_particular_hears_counts),
                 cmocka_unit_test(what_only_others_may_read_is_trouble_too),
                 cmocka_unit_test(twenty_names_are_enough),
+                cmocka_unit_test(reason_that_is_not_utf8_is_still_shown),
         };
 
         json_setup();
