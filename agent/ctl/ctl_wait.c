@@ -18,12 +18,15 @@
 #define PAUSE_MIN_USEC (100 * USEC_PER_MSEC)
 #define PAUSE_MAX_USEC (2 * USEC_PER_SEC) /* A poll can also be slow because the agent is starting. */
 
+#define LOOKUP_SLACK_USEC USEC_PER_SEC /* The last poll begins at the deadline, and must still look up its paths. */
+
 struct wait { /* Each JSON object is a set of its keys. */
         const char *socket;
         char *const *names;
         bool is_strict;
         json_t *found;    /* the names that have selected a secret */
         json_t *selected; /* the secrets that count; NULL: all */
+        uint64_t lookup_deadline_usec;
         bool is_retiring; /* Every change has been in use, so only the older versions of `selected` remain. */
 };
 
@@ -49,11 +52,15 @@ static bool select_by_path(struct wait *w, const char *name)
         return body != NULL;
 }
 
-/* Each poll repeats this, because a template can move to other secrets. Return: a name that has never selected any, or NULL. */
-static const char *select_secrets(struct wait *w, const json_t *status)
+/*
+ * Each poll repeats this, because a template can move to other secrets. It adds a line to `left` for each name that has never
+ * selected any. Return: the number of names for which there was no time.
+ */
+static size_t select_secrets(struct wait *w, const json_t *status, json_t *left)
 {
         cleanup_json json_t *known = json_object();
-        const char *unknown = NULL;
+        bool is_finished = json_array_size(json_object_get(status, "unfinished")) == 0;
+        size_t skipped = 0;
 
         add_names(known, json_object_get(status, "secrets"));
         add_names(known, json_object_get(status, "leaving_secrets"));
@@ -61,14 +68,24 @@ static const char *select_secrets(struct wait *w, const json_t *status)
                 bool is_secret = json_object_get(known, *name) != NULL;
                 bool may_be_path = !is_secret || strchr(*name, '/'); /* An implicit secret is named after its path. */
 
-                if (is_secret)
+                if (is_secret) {
                         json_object_set_new(w->selected, *name, json_true());
-                if ((may_be_path && select_by_path(w, *name)) || is_secret)
+                        json_object_set_new(w->found, *name, json_true());
+                }
+                /* If nothing is unfinished, it matters only that the name exists. */
+                if (!may_be_path || (is_finished && json_object_get(w->found, *name)))
+                        continue;
+                if (clock_monotonic_usec() >= w->lookup_deadline_usec) {
+                        skipped++;
+                } else if (select_by_path(w, *name)) {
                         json_object_set_new_nocheck(w->found, *name, json_true());
-                else if (!json_object_get(w->found, *name))
-                        unknown = *name;
+                } else if (!json_object_get(w->found, *name)) {
+                        cleanup_free char *line = mem_printf("%s: no such secret, Vault path or destination", *name);
+
+                        json_object_set_new_nocheck(left, line, json_true());
+                }
         }
-        return unknown;
+        return skipped;
 }
 
 /*
@@ -109,28 +126,6 @@ static bool is_busy(const json_t *list)
         return false;
 }
 
-/* Return: CTL_DONE, or CTL_FAILED if waiting cannot help. */
-static int evaluate(struct wait *w, const struct ctl_reply *r, json_t *left)
-{
-        cleanup_json json_t *status = r->status == 200 ? ctl_reply_json(r) : NULL;
-        const json_t *list = json_object_get(status, "unfinished");
-        cleanup_free char *complaint = NULL;
-        const char *unknown;
-
-        if (!status)
-                return ctl_refused(r);
-        if (!list)
-                return ctl_fail("the running agent is too old for wait; upgrade it, or restart it if you have");
-        unknown = w->is_retiring ? NULL : select_secrets(w, status);
-        if (!unknown) {
-                collect(w, list, left);
-                return CTL_DONE;
-        }
-        complaint = mem_printf("%s: no such secret, Vault path or destination", unknown);
-        json_object_set_new_nocheck(left, complaint, json_true());
-        return is_busy(list) ? CTL_DONE : ctl_fail("%s", complaint); /* A template may still ask for it. */
-}
-
 /* Prints the lines that are not in `shown` yet, and adds them to it. */
 static void print_new(json_t *left, json_t *shown, const char *prefix)
 {
@@ -145,15 +140,44 @@ static void print_new(json_t *left, json_t *shown, const char *prefix)
         }
 }
 
-static int time_out(json_t *left, const char *timeout)
+static int fail_with(json_t *left, const char *prefix)
 {
         cleanup_json json_t *shown = json_object();
 
-        ctl_note("unfinished after %s:", timeout);
-        print_new(left, shown, "  ");
+        print_new(left, shown, prefix);
         if (json_object_size(left) > LINES_MAX)
-                ctl_note("  and %zu more", json_object_size(left) - LINES_MAX);
+                ctl_note("%sand %zu more", prefix, json_object_size(left) - LINES_MAX);
         return CTL_FAILED;
+}
+
+/* Return: CTL_DONE, or CTL_FAILED if waiting cannot help. */
+static int evaluate(struct wait *w, const struct ctl_reply *r, json_t *left)
+{
+        cleanup_json json_t *status = r->status == 200 ? ctl_reply_json(r) : NULL;
+        const json_t *list = json_object_get(status, "unfinished");
+        size_t skipped;
+
+        if (!status)
+                return ctl_refused(r);
+        if (!list)
+                return ctl_fail("the running agent is too old for wait; upgrade it, or restart it if you have");
+        skipped = w->is_retiring ? 0 : select_secrets(w, status, left);
+        if (json_object_size(left) > 0) /* While the agent is busy, a template may still ask for an unknown name. */
+                return is_busy(list) ? CTL_DONE : fail_with(left, "");
+        if (skipped > 0) {
+                cleanup_free char *line = mem_printf(
+                        "%zu of the names were not looked up in time; give fewer paths, or a longer -timeout", skipped);
+
+                json_object_set_new(left, line, json_true());
+        }
+        collect(w, list, left);
+        return CTL_DONE;
+}
+
+static int time_out(json_t *left, const char *timeout)
+{
+        ctl_note("unfinished after %s:", timeout);
+        return fail_with(left, "  ");
 }
 
 static void pause_after(uint64_t began_usec, uint64_t deadline_usec)
@@ -175,7 +199,9 @@ static int poll_status(struct wait *w, uint64_t limit_usec, const char *timeout)
         cleanup_json json_t *shown = json_object();
         uint64_t start = clock_monotonic_usec();
         uint64_t deadline = limit_usec < UINT64_MAX - start ? start + limit_usec : UINT64_MAX;
+        bool is_unlimited = limit_usec == 0 || deadline > UINT64_MAX - LOOKUP_SLACK_USEC; /* 0 means one whole check. */
 
+        w->lookup_deadline_usec = is_unlimited ? UINT64_MAX : deadline + LOOKUP_SLACK_USEC;
         for (;;) {
                 uint64_t began = clock_monotonic_usec();
                 cleanup_json json_t *left = json_object();

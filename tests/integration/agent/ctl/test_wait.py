@@ -1,7 +1,11 @@
 """leasekeeper wait succeeds once a change has reached the programs, and otherwise names what is unfinished."""
 
 import signal
+import socket
+import socketserver
 import subprocess
+import threading
+import time
 
 import pytest
 
@@ -263,19 +267,19 @@ def test_exec_block_in_compatibility_mode(site, restarts):
 
 
 def test_named_socket_is_awaited_until_the_timeout(scene):
-    socket = scene.agent.socket
-    done = in_pipe(socket, "wait", "-timeout", "1s")
+    address = scene.agent.socket
+    done = in_pipe(address, "wait", "-timeout", "1s")
     assert done.returncode == 1 and "nothing is listening" in done.stderr
-    with subprocess.Popen(command(socket, "wait"), env=base_env()) as waiting:
+    with subprocess.Popen(command(address, "wait"), env=base_env()) as waiting:
         scene.start(secret("db"))
         assert waiting.wait(90) == 0
     # Without its seven seconds, a consumer that has yet to reconnect would be missed.
     assert scene.agent.status()["uptime_s"] >= 7
 
     # These must not wait for their timeout, which exceeds that of in_pipe().
-    done = in_pipe(socket, "wait", "-timeout", "1h", "dp")
+    done = in_pipe(address, "wait", "-timeout", "1h", "dp")
     assert (done.returncode, done.stderr) == (1, "leasekeeper: dp: no such secret, Vault path or destination\n")
-    done = in_pipe(socket, "wait", "-timeout", "soon")
+    done = in_pipe(address, "wait", "-timeout", "soon")
     assert done.returncode == 2 and "-timeout takes a duration such as 2m or 0, not soon" in done.stderr
 
 
@@ -286,3 +290,43 @@ def test_long_list_is_cut(scene):
     lines = in_pipe(agent.socket, "wait", "-timeout", "0").stderr.splitlines()
     assert (lines[0], len(lines)) == ("leasekeeper: unfinished after 0:", 22)
     assert lines[-1].startswith("leasekeeper:   and 1") and lines[-1].endswith(" more")
+
+
+def test_every_unknown_name_is_reported(scene):
+    agent = scene.start(secret("db"))
+    unknown = [f"leasekeeper: {name}: no such secret, Vault path or destination" for name in ("dp", "kv/typo")]
+    done = in_pipe(agent.socket, "wait", "-timeout", "0", "dp", "db", "kv/typo")
+    assert done.returncode == 1 and all(line.partition(" ")[2] in done.stderr for line in unknown)
+    done = in_pipe(agent.socket, "wait", "-timeout", "1h", "dp", "db", "kv/typo", "dp")
+    assert (done.returncode, done.stderr.splitlines()) == (1, unknown)
+    lines = in_pipe(agent.socket, "wait", "-timeout", "1h", *(f"s{i}" for i in range(30))).stderr.splitlines()
+    assert (len(lines), lines[-1]) == (21, "leasekeeper: and 10 more")
+
+
+def test_slow_lookups_of_paths_end_with_the_timeout(scene):
+    class SlowRelay(socketserver.BaseRequestHandler):
+        def handle(self):
+            request = self.request.recv(65536)
+            if b"/explain/" in request:
+                time.sleep(0.7)
+            with socket.socket(socket.AF_UNIX) as upstream:
+                upstream.connect(agent.socket)
+                upstream.sendall(request)
+                while chunk := upstream.recv(65536):
+                    self.request.sendall(chunk)
+
+    paths = [f"kv/s{i}" for i in range(100)]
+    scene.model.kv |= {path: {"key": "first"} for path in paths}
+    agent = scene.start(*(secret(path.removeprefix("kv/"), path) for path in paths))
+    slow = agent.socket + "2"
+    assert in_pipe(agent.socket, "wait", "-timeout", "50s", *paths).returncode == 0
+    with socketserver.UnixStreamServer(slow, SlowRelay) as relay:
+        threading.Thread(target=relay.serve_forever).start()
+        try:
+            late = in_pipe(slow, "wait", "-timeout", "1s", *paths)  # All lookups would outlast the 60 s of in_pipe().
+            once = in_pipe(slow, "wait", "-timeout", "0", *paths[:3])
+        finally:
+            relay.shutdown()
+    assert late.returncode == 1 and late.stderr.startswith("leasekeeper: unfinished after 1s:\n")
+    assert "of the names were not looked up in time" in late.stderr and "no such secret" not in late.stderr
+    assert (once.returncode, once.stderr) == (0, "")
