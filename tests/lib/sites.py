@@ -25,6 +25,7 @@ A test opts in by taking the fixture `host`, which runs it on each site, and `fo
 
 import contextlib
 import itertools
+import json
 import re
 import shutil
 
@@ -35,7 +36,7 @@ from stand import provision
 from tutorial_host import LONG_ROLE, Host, new_host, prefix  # noqa: F401
 
 NUMBERS = itertools.count()
-ADMINISTRATOR_POLICY = 'path "*" { capabilities = ["create", "read", "update", "patch", "delete", "list", "sudo"] }'
+EVERYTHING = '{ capabilities = ["create", "read", "update", "patch", "delete", "list", "sudo"] }'
 # `vault` where the shell or xargs takes it as a command
 VAULT_COMMAND = re.compile(r"(?:^|[|&;({]|\b(?:if|until|while|then|do)\b|\bxargs(?: -\S+)*)[ \t]*(?=vault )", re.M)
 
@@ -113,6 +114,17 @@ class SecondHost(Host):
             text = re.sub(pattern, replacement, text)
         return text
 
+    def write_administrator_policy(self):
+        """Vault applies only the most specific path, so the agent's rules would take write access away from `*`."""
+        status, body = self.vault.raw("GET", f"sys/policies/acl/{self.policy}")
+        paths = re.findall(r'^path "(.*?)"', json.loads(body)["data"]["policy"], re.M) if status == 200 else []
+        rules = "".join(f'path "{path}" {EVERYTHING}\n' for path in ["*", *paths])
+        self.vault.write("sys/policies/acl/administrator", {"policy": rules})
+
+    def run(self, script):
+        self.write_administrator_policy()
+        return super().run(script)
+
     def method_block(self):
         settings = {
             "userpass": f'username = "{self.role}"  password_file_path = "SECRET"  remove_password_after_reading = false',
@@ -125,7 +137,7 @@ class SecondHost(Host):
     def set_up(self, page):
         """Create the logins through the API in place of step 1, and follow the other steps with this site's names."""
         home = self.reader.home
-        self.vault.write("sys/policies/acl/administrator", {"policy": ADMINISTRATOR_POLICY})
+        self.write_administrator_policy()
         (home / ".vault-token").write_text(new_person(self, "admin", "administrator", self.policy))
         for name, content in zip(("etc/role-id", "secret-id"), new_machine(self, self.role, self.policy), strict=True):
             (home / name).touch(0o600)

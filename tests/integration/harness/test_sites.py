@@ -15,6 +15,7 @@ def test_second_site_has_none_of_the_tutorials_names(host):  # noqa: F811
     assert not mounts & {"database/", "kv/", "pki_int/", "approle/", "userpass/"}
     assert host.user().startswith("v-machines-b-billing-ap-")
     assert host.sh("vault read -field=issuer_ref pki_int/roles/notes") == host.issuer
+    host.sh("vault kv patch kv/notes/hello message=changed")  # The agent's policy only lets it read this path.
     tokens = [json.loads(host.sh(f"vault token lookup -format=json {token}"))["data"] for token in ("", log_in_as_agent(host))]
     assert [set(token["policies"]) for token in tokens] == [{"administrator", "default", host.policy}, {host.policy}]
 
