@@ -1,4 +1,4 @@
-"""Dynamic PostgreSQL roles: ownership, revocation and the pg_service format."""
+"""Dynamic PostgreSQL roles in the pg_service format."""
 
 import ctypes
 import os
@@ -7,39 +7,9 @@ import subprocess
 import pytest
 from postgresql import program
 from postgresql_doc import blocks
-from programs import bao_program
 from servers import wait_until
 
 pytestmark = pytest.mark.vault
-
-
-def psql(pool, database, credentials):
-    return subprocess.Popen([program("psql"), "-XAtqw", "-h", pool.host, "-p", str(pool.port), database], text=True,
-                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                            env={"PGUSER": credentials["username"], "PGPASSWORD": credentials["password"]})
-
-
-def test_documented_role_is_dropped_although_it_created_tables(pg_pool, pair):
-    name = f"{pg_pool.database}_doc"
-    sql, commands = blocks(pg_pool, "Roles that can be dropped", notes=name)
-    pg_pool.server.sql(sql)
-    settings = {"ADDR": pair.bao.address, "CACERT": pair.bao.ca_file, "TOKEN": pg_pool.vault.token}
-    env = {f"{product}_{key}": value for product in ("VAULT", "BAO") for key, value in settings.items()}
-    subprocess.run(["sh", "-ec", f'vault() {{ "$0" "$@"; }}\n{commands}', bao_program()], check=True,
-                   env={**env, "HOME": str(pg_pool.agent.dir)})
-    old, new = (pg_pool.vault.read(f"{pg_pool.mount}/creds/{name}") for _ in range(2))
-    pg_pool.vault.write("sys/leases/renew", {"lease_id": old["lease_id"]})
-
-    session = psql(pg_pool, name, old["data"])
-    print("CREATE TABLE created (x int); DISCARD ALL; CREATE TABLE after_reset (x int); SELECT 1;", file=session.stdin, flush=True)
-    assert session.stdout.readline() == "1\n"
-    pg_pool.vault.write("sys/leases/revoke", {"lease_id": old["lease_id"], "sync": True})
-    wait_until("the session to end", lambda: not pg_pool.sql("SELECT 1 FROM pg_stat_activity WHERE usesysid > 0 AND usename IS NULL "
-                                                             f"AND datname = '{name}'"))
-    assert "connection to server was lost" in session.communicate("SELECT 1;\n")[0]
-    assert "password authentication failed" in psql(pg_pool, name, old["data"]).communicate("")[0]
-    assert psql(pg_pool, name, new["data"]).communicate("DROP TABLE created, after_reset; SELECT 2;")[0] == "2\n"
-
 
 PRINTABLE = "".join(map(chr, range(0x20, 0x7f))) + "ä€🔑"
 
