@@ -13,13 +13,14 @@ from servers import Process, free_port, wait_until, write_private
 
 
 class Recipe:
-    def __init__(self, scratch, pool):
-        self.pool, self.port, self.processes = pool, free_port(), []
+    def __init__(self, scratch, pool, database):
+        self.pool, self.database, self.port, self.processes = pool, database, free_port(), []
         ids = scratch.ids
         self.gid = ids.app_group
         self.dir = Path(scratch.folder(f"{pool.database}-pgbouncer", os.geteuid(), 0o750, gid=self.gid))
         local = {"/run/leasekeeper/out": self.dir, "/etc/leasekeeper": self.dir, "/etc/pgbouncer": self.dir,
-                 "6432": self.port, '"postgres"': f'"{self.gid}"', 'grace  = "0s"': 'grace = "0s"\nmint_burst = 100'}
+                 "6432": self.port, '"postgres"': f'"{self.gid}"', 'grace  = "0s"': 'grace = "0s"\nmint_burst = 100',
+                 "notes": database}
         hcl, ini, users, passfile = blocks(pool, "PgBouncer", **local)
         script = localise(pool, (TOP / "docs/examples/pgbouncer-reload.sh").read_text(), **local)
         for name, text in ("ini", ini + "unix_socket_dir =\n"), ("userlist.txt", users), ("pgbouncer-reload.sh", script):
@@ -42,7 +43,7 @@ class Recipe:
         return self.processes[-1]
 
     def app_env(self):
-        return {"PGHOST": "127.0.0.1", "PGPORT": str(self.port), "PGDATABASE": self.pool.database, "PGUSER": "app",
+        return {"PGHOST": "127.0.0.1", "PGPORT": str(self.port), "PGDATABASE": self.database, "PGUSER": "app",
                 "PGPASSWORD": "app-password"}
 
     def load(self, *options):
@@ -69,8 +70,12 @@ class Recipe:
 
 
 @pytest.fixture
-def recipe(scratch, pg_pool):
-    recipe = Recipe(scratch, pg_pool)
+def recipe(request, scratch, pg_pool):
+    """A parameter names a new, empty database, in place of the pool's."""
+    database = getattr(request, "param", pg_pool.database)
+    if database != pg_pool.database:
+        pg_pool.sql(f'CREATE DATABASE "{database}"')
+    recipe = Recipe(scratch, pg_pool, database)
     try:
         recipe.start()
         yield recipe
@@ -101,6 +106,18 @@ def test_old_user_lives_until_its_transaction_ends_across_an_agent_restart(recip
     assert {recipe.psql().communicate("SELECT session_user")[0].strip(), old} == pool.users()
     assert session.communicate("COMMIT; SELECT login FROM ledger;")[0].strip() == old
     wait_until("the old user to be dropped", lambda: old not in pool.users())
+
+
+@pytest.mark.parametrize("recipe", ["my-shop"], indirect=True)
+def test_script_waits_for_a_database_whose_name_needs_quotes(recipe):
+    pool, session, logged = recipe.pool, recipe.psql(), "WAIT_CLOSE 'my-shop' command issued"
+    print("BEGIN; SELECT session_user;", file=session.stdin, flush=True)
+    old, waits = session.stdout.readline().strip(), recipe.pgbouncer.log_text().count(logged)
+    pool.request_rotation()
+    wait_until("the script to wait", lambda: recipe.pgbouncer.log_text().count(logged) > waits)
+    assert old in pool.users() and session.communicate("SELECT session_user; COMMIT;")[0].strip() == old
+    wait_until("the old user to be dropped", lambda: old not in pool.users())
+    assert {recipe.psql().communicate("SELECT session_user")[0].strip()} == pool.users()
 
 
 def test_no_query_fails_if_the_reload_aborts_a_server_login(recipe):
