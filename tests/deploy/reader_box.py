@@ -11,6 +11,8 @@ from box import INSTALL, TOP, derive_image
 from manual import check_step, empty_servers, tutorial_steps
 
 DOC = "/usr/share/doc/leasekeeper"
+# Getting started leaves this in the reader's shell. With any other value, leasekeeperd warns that it overrides the configuration.
+TUTORIAL_EXPORT = "export VAULT_CACERT=/etc/leasekeeper/vault-ca.pem\n"
 
 
 class Shell:
