@@ -72,7 +72,7 @@ class Reader:
         for script, expected in steps:
             if expected and "permission denied" in expected:
                 expected = "Hello from Vault"  # the same user as before; the deployment test has two
-            commands, _, systemctl = self.localize(script).partition("systemctl ")
+            commands, _, systemctl = self.localize(script).replace("&&\n    systemctl", "\nsystemctl").partition("systemctl ")
             assert "\n" not in systemctl.strip(), "systemctl must be the last command of its block"
             check_step(commands, expected, self.run(commands))
             if systemctl.startswith("reload"):
