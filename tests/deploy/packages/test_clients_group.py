@@ -37,7 +37,7 @@ def test_accounts_share_the_socket_and_read_only_their_own_secrets(own_box, debs
     pid = box.pid("leasekeeperd")
 
     paste("vault kv put kv/shop key=secret")
-    for page, heading in (("OPERATING", "second application"), ("OPERATING", "colleague without root"), ("MYSQL", "migrations their own")):
+    for page, heading in (("OPERATING", "second application"), ("OPERATING", "colleague without"), ("MYSQL", "migrations their own")):
         settings, commands, *_ = blocks_in(section_of(f"docs/{page}.md", heading))
         box.sh(f"cat >>{CONFIG}", settings)
         if heading == "second application":
@@ -45,7 +45,7 @@ def test_accounts_share_the_socket_and_read_only_their_own_secrets(own_box, debs
         paste(TUTORIAL_EXPORT + commands)
     assert box.pid("leasekeeperd") == pid
 
-    paste(f"""install /dev/stdin /opt/migrate <<EOF
+    paste("""install /dev/stdin /opt/migrate <<EOF
 #!/bin/sh
 MYSQL_PWD=\\$DB_PASSWORD mysql --no-defaults -h $DB_HOST -P $DB_PORT -u "\\$DB_USER" -e 'CREATE TABLE tags (id INT)' notes
 EOF""")
@@ -62,7 +62,7 @@ EOF""")
                 "leasekeeper get shop": ["shop"], "leasekeeper get migrate": ["migrate"],
                 "cat /run/leasekeeper/out/tls.pem": ["myapp"], "cat /run/leasekeeper/out/shop.json": ["shop"],
                 f"cat {CONFIG}": [], "ls /run/leasekeeper/state": [],
-                **{f"leasekeeper {command}": ["oncall"] for command in ("status", "explain", "rotate hello", "reload", "wait", "relogin")}}
+                **{f"leasekeeper {verb}": ["oncall"] for verb in ("status", "explain", "rotate hello", "reload", "wait", "relogin")}}
     assert {command: [user for user in users if can(box, user, command)] for command in expected} == expected
     assert box.sh(f"find /run/leasekeeper /etc/leasekeeper -group {GROUP}") == SOCKET + "\n"
     assert GROUP not in box.sh("id -Gn leasekeeper")
@@ -84,8 +84,9 @@ def old_site(own_box, paste):
 
 def access(box):
     """Return each socket's owner, group and mode, and the users who can connect to it."""
+    users = ("notes", "myapp", "shop", "stranger")
     return {socket: (box.sh(f"stat -c '%U %G %a' {socket}").strip(),
-                     [user for user in ("notes", "myapp", "shop", "stranger") if can(box, user, f"leasekeeper -socket {socket} health")])
+                     [user for user in users if can(box, user, f"leasekeeper -socket {socket} health")])
             for socket in (SOCKET, "/run/leasekeeper/shop.sock")}
 
 
