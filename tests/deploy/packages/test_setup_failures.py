@@ -83,8 +83,8 @@ def test_instance_starts_only_with_both_credentials(own_box, debs, paste):
     paste("vault write auth/approle/role/web token_policies=notes token_period=1h")
     config = box.sh(f"cat {CONFIG}").partition('secret "db"')[0]
     config = re.sub(r"/(etc|run)/leasekeeper/", r"/\1/leasekeeper.d/web/", config).replace("leasekeeperd.s", "leasekeeperd@web.s")
-    box.put("/root/web.hcl", config.replace('"myapp"', '"www-data"'))
-    box.paste(create, 'editor() { cp web.hcl "$1"; }')
+    box.put("/var/tmp/web.hcl", config.replace('"myapp"', '"www-data"'))
+    box.paste(create, 'editor() { cp /var/tmp/web.hcl "$1"; }')
     box.sh("cp /etc/leasekeeper/vault-ca.pem /etc/leasekeeper.d/web/")
     start = "export VAULT_CACERT=/etc/leasekeeper.d/web/vault-ca.pem\n" + start
 
