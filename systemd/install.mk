@@ -16,7 +16,7 @@ DOC_PAGES   := README.md $(call doc_files,develop,*.md)
 DOC_EXAMPLES := $(wildcard docs/examples/*.*) app/schema.sql compose/vault/provision.py compose/stack.yaml \
         $(wildcard compose/orchestrators/*.* compose/prometheus/rules/*.yml compose/grafana/dashboards/*.json) \
         systemd/leasekeeper-hooks.rules systemd/leasekeeperd-hooks.conf systemd/vault-agent-switch.conf
-DOC_ANSIBLE := $(wildcard docs/examples/ansible/*.* docs/examples/ansible/roles/*/*/*.yml)
+DOC_ANSIBLE := $(wildcard docs/examples/ansible/*.* docs/examples/ansible/.ansible-lint docs/examples/ansible/roles/*/*/*.yml)
 # The pages are installed side by side. A link to a shipped example follows it; any other link into the source tree becomes text.
 DOC_LINKS   := s,\]\(docs/,](,g; s,\]\((develop|images)/,](,g; \
         $(foreach f,$(DOC_EXAMPLES),s,\]\((\.\./)?$(f)\),](examples/$(notdir $(f))),g;) \

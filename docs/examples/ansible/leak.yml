@@ -1,12 +1,13 @@
 ---
-# Replaces leaked secrets on all hosts. It succeeds only when no program or job holds the old versions, and their leases are revoked.
+# Replaces leaked secrets on all hosts, and waits until the connected programs have the new versions and the replaced leases are revoked.
 #
 #     ansible-playbook -i INVENTORY leak.yml -e leaked=db,tls
 #
-# Change a KV value or a static role's password in Vault first, and revoke a certificate yourself; see LEAKS.md.
+# It needs no Vault login, and so cannot end every leak. Its last task lists what is left for you to do in Vault; see LEAKS.md.
 # A host that fails does not keep the others from rotating.
 - name: Replace leaked secrets
-  hosts: all
+  # Without hosts, as after a mistyped -i, Ansible would do nothing and succeed.
+  hosts: "{{ 'all' if groups.all | default([]) else 'localhost' }}"
   become: true
   gather_facts: false
   roles: [leasekeeper_settings]
@@ -14,11 +15,25 @@
     names: "{{ leaked | default('') | split(',') | map('trim') | select | list }}"
 
   tasks:
+    - name: Require an inventory
+      ansible.builtin.fail: {msg: The inventory has no hosts. Check the file name after -i.}
+      when: groups.all | length == 0
+
+    # Ansible ends a value of -e at the first space, and puts the other words into _raw_params.
     - name: Require the names of the secrets
-      ansible.builtin.assert:
-        that: names | length > 0
-        fail_msg: Name the leaked secrets, for example with -e leaked=db,tls
-        quiet: true
+      ansible.builtin.fail:
+        msg: Name the leaked secrets without spaces, for example with -e leaked=db,tls
+      when: names | length == 0 or _raw_params is defined
+
+    # A certificate's serial number changes with the rotation. The next task reports an unknown name (404).
+    - name: Look up the secrets
+      ansible.builtin.uri:
+        unix_socket: /run/leasekeeper/agent.sock
+        url: http://localhost/agent/v1/explain/{{ item | urlencode | replace('/', '%2F') }}
+        status_code: [200, 404]
+        use_proxy: false
+      loop: "{{ names }}"
+      register: explained
 
     # This is `leasekeeper rotate`, but the response distinguishes a failure from a delayed rotation (429), which the agent remembers.
     - name: Rotate the secrets
@@ -36,3 +51,32 @@
       ansible.builtin.command:
         argv: "{{ ['leasekeeper', 'wait', '-strict', '-timeout', leaked_timeout] + names }}"
       changed_when: false
+
+    # Revoking by prefix is left to you, because it also drops the users of hosts and programs that this run does not reach.
+    - name: List what this play has not done
+      ansible.builtin.debug:
+        msg: "NOT DONE for {{ item.name }}: {{ advice[kind] }}"
+      vars:
+        old_serial: "{{ item.serial_number | default('') | string }}"
+        kind: >-
+          {{ 'certificate' if ':' in old_serial else 'ssh_certificate' if old_serial
+          else 'static_role' if '/static-cred' in item.path else item.kind }}
+        advice:
+          dynamic: >-
+            a lease from before a host's reboot still works. To revoke every lease, which fails requests until you have repeated this play,
+            run: {{ leasekeeper_vault_command }} lease revoke -sync -prefix {{ item.path }}
+          static_role: >-
+            the password was only read again. Unless you have changed it already, run this command and repeat the play:
+            {{ leasekeeper_vault_command }} write -f {{ item.path | regex_replace('/static-creds?/', '/rotate-role/') }}
+          static: >-
+            the value was only read again. Revoke the old value with its provider. Unless you have changed it in Vault already, write all
+            of its fields to new.json, run this command{{ ' without the data/ after the mount' if '/data/' in item.path else '' }},
+            and repeat the play: {{ leasekeeper_vault_command }} kv put {{ item.path }} @new.json
+          certificate: >-
+            the replaced certificate is still valid, and so are earlier ones, whose serial numbers are in the agent's journal. To revoke it,
+            run: {{ leasekeeper_vault_command }} write {{ item.path | regex_replace('(/issuer/[^/]+)?/(issue|sign)/[^/]+$', '/revoke') }}
+            serial_number={{ old_serial or 'SERIAL' }}
+          ssh_certificate: Vault cannot revoke an SSH certificate. Add the leaked key to RevokedKeys on your SSH servers.
+      loop: "{{ explained.results | map(attribute='json.secrets', default=[]) | flatten }}"
+      loop_control:
+        label: "{{ item.name }}"
