@@ -1,5 +1,5 @@
 """Runs clang-tidy, ruff and mypy on the C and Python files that exempt.txt does not list. mypy skips tests.
-It also lets Ansible check the example playbooks.
+It also checks the example playbooks with the installed Ansible and with ansible-lint.
 
 The arguments are the compiler flags for clang-tidy.
 """
@@ -13,6 +13,7 @@ from pathlib import Path
 
 EXEMPT = Path("tests/verify/lint/exempt.txt")
 TOOLS = Path("build/lint/bin")
+ANSIBLE_LINT = Path("build/ansible-lint/bin")
 PYTHON_LIBRARY = "common/client/python/"
 PLAYBOOKS = Path("docs/examples/ansible")
 SOURCE_DIRECTORIES = (".ci", ".github", "agent", "app", "common", "compose", "docs", "systemd", "tests")
@@ -32,11 +33,17 @@ def clang_tidy(name: str, flags: list[str]) -> list[str]:
     return ["clang-tidy", "--quiet", name, "--", "-x", "c", *flags]
 
 
-def ansible() -> list[str]:
+def ansible(*command: str) -> list[str]:
     """Hide the installed collections, so that a module from outside ansible-core is an error."""
-    settings = ["LC_ALL=C.UTF-8", "ANSIBLE_HOME=build/lint-cache/ansible", "ANSIBLE_COLLECTIONS_PATH=build/lint-cache/ansible",
-                "ANSIBLE_COLLECTIONS_SCAN_SYS_PATH=false"]
-    return ["env", *settings, "ansible-playbook", "--syntax-check", "--inventory=host,", *map(str, sorted(PLAYBOOKS.glob("*.yml")))]
+    cache = Path("build/lint-cache/ansible").absolute()
+    return ["env", "LC_ALL=C.UTF-8", f"ANSIBLE_HOME={cache}", f"ANSIBLE_COLLECTIONS_PATH={cache}",
+            "ANSIBLE_COLLECTIONS_SCAN_SYS_PATH=false", *command]
+
+
+def ansible_lint(directory: Path) -> list[str]:
+    """ansible-lint must find its own ansible-core in PATH. The directory's .ansible-lint has the exceptions."""
+    return ansible("env", f"--chdir={directory}", f"PATH={ANSIBLE_LINT.absolute()}:{os.environ['PATH']}", "ansible-lint", "--offline",
+                   "--nocolor", "--strict", "--profile=production", "--project-dir=.")
 
 
 def commands(flags: list[str]) -> dict[str, list[list[str]]]:
@@ -53,7 +60,8 @@ def commands(flags: list[str]) -> dict[str, list[list[str]]]:
         "clang-tidy": [clang_tidy(name, flags) for name in new_files(".c", ".h")],
         "ruff": [[*ruff, *python]] if python else [],
         "mypy": [[*command, *files] for command, files in ((mypy, source), (library_mypy, library)) if files],
-        "ansible": [ansible()],
+        "ansible": [ansible("ansible-playbook", "--syntax-check", "--inventory=host,", *map(str, sorted(PLAYBOOKS.glob("*.yml"))))],
+        "ansible-lint": [ansible_lint(PLAYBOOKS)],
     }
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from linters import new_files
+from linters import PLAYBOOKS, ansible_lint, new_files
 from toolchain import TOP
 
 PINNED = [TOP / "tests/lib/go.sh", "--exec"]
@@ -88,3 +88,11 @@ def test_a_fault_in_a_new_file_is_reported(linter, monkeypatch, tmp_path):
         Path(path).parent.mkdir(parents=True, exist_ok=True)
         Path(path).write_text(text)
     assert expected in linter()
+
+
+def test_ansible_lint_applies_the_production_profile(monkeypatch, tmp_path):
+    """`make lint` runs it on the playbooks. Only this profile requires the full name of a module."""
+    monkeypatch.chdir(TOP)
+    shutil.copy(PLAYBOOKS / ".ansible-lint", tmp_path)
+    (tmp_path / "play.yml").write_text("---\n- name: Play\n  hosts: all\n  tasks:\n    - name: Ping\n      ping:\n")
+    assert "fqcn[action-core]" in findings(*ansible_lint(tmp_path))
