@@ -26,8 +26,8 @@ struct miss {
         const struct node *at; /* The lookup, or NULL if this entry joins the two marks in `parts`. */
         const char *path;      /* Borrowed from the response, which lasts as long as the run. May be NULL. */
         uint32_t parts[2];
-        bool is_envelope;          /* The key was looked up in .Data of KV version 2. */
-        bool is_visited, is_named; /* by report() */
+        bool is_envelope; /* The key was looked up in .Data of KV version 2. */
+        bool is_reported;
 };
 
 struct run_misses {
@@ -65,14 +65,9 @@ struct value run_miss(struct run *r, struct value of)
         return made;
 }
 
-static bool is_container(struct value v)
-{
-        return v.type == VALUE_LIST || v.type == VALUE_STRINGS || v.type == VALUE_MAP;
-}
-
 static uint32_t mark_within(struct run *r, struct value v, unsigned *searched)
 {
-        size_t len = is_container(v) ? value_len(v) : 0;
+        size_t len = v.type == VALUE_MAP || value_is_list(v) ? value_len(v) : 0;
         uint32_t mark = v.miss;
 
         for (size_t i = 0; i < len && ++*searched <= SEARCH_MAX; i++) {
@@ -86,14 +81,12 @@ static uint32_t mark_within(struct run *r, struct value v, unsigned *searched)
 /* The result of these functions already has the right mark, because they return one of their inputs, or print it themselves. */
 static bool sets_own_mark(const struct function *f)
 {
-        static const char *const sprig[] = {"default", "coalesce", "ternary", "get", "dig", "first", "last"};
+        static const char *const names[] = {"index",          "envOrDefault",  "executeTemplate", "sprig_default",
+                                            "sprig_coalesce", "sprig_ternary", "sprig_get",       "sprig_dig",
+                                            "sprig_first",    "sprig_last"};
 
-        if (f->call == function_index || f->call == function_env_or_default || f->call == function_execute_template)
-                return true;
-        if (strncmp(f->name, "sprig_", strlen("sprig_")) != 0)
-                return false;
-        for (size_t i = 0; i < array_len(sprig); i++)
-                if (strcmp(f->name + strlen("sprig_"), sprig[i]) == 0)
+        for (size_t i = 0; i < array_len(names); i++)
+                if (f->name[0] == names[i][0] && strcmp(f->name, names[i]) == 0)
                         return true;
         return false;
 }
@@ -146,22 +139,20 @@ static void describe(struct run *r, const struct miss *miss)
                 buf_str(&all->report, " (on KV version 2, write .Data.data.KEY)");
 }
 
-/* Return: false if the ring has overwritten every lookup that the mark stands for. */
-static bool report(struct run *r, uint32_t mark)
+static void report(struct run *r, uint32_t mark, const struct node *printed)
 {
         struct miss *miss = &r->misses->ring[mark % RING_LEN];
 
-        if (r->misses->last_mark - mark >= RING_LEN)
-                return false;
-        if (miss->is_visited)
-                return miss->is_named;
-        miss->is_visited = true;
-        miss->is_named = miss->at != NULL;
-        if (miss->at)
+        if (r->misses->last_mark - mark >= RING_LEN) {
+                describe(r, &(struct miss){.at = printed});
+        } else if (miss->at) {
                 describe(r, miss);
-        for (size_t i = 0; !miss->at && i < array_len(miss->parts); i++)
-                miss->is_named |= report(r, miss->parts[i]);
-        return miss->is_named;
+        } else if (
+                !miss->is_reported) { /* Joins can share their parts, so visiting them again could take exponential time. */
+                miss->is_reported = true;
+                report(r, miss->parts[0], printed);
+                report(r, miss->parts[1], printed);
+        }
 }
 
 void run_miss_print(struct run *r, struct build *out, const struct node *at, struct value v)
@@ -171,22 +162,14 @@ void run_miss_print(struct run *r, struct build *out, const struct node *at, str
 
         if (out && out->is_nested)
                 out->miss = join(r, out->miss, mark);
-        else if (mark && !report(r, mark))
-                describe(r, &(struct miss){.at = at});
+        else if (mark)
+                report(r, mark, at);
 }
 
 char *run_miss_finish(struct run *r)
 {
         char *text = r->misses && r->misses->named_len > 0 ? buf_take(&r->misses->report) : NULL;
 
-        /* The text becomes a JSON string in the status, and is printed on terminals. */
-        for (char *at = text; at && *at;) {
-                size_t len = utf8_one(at, strnlen(at, 4));
-
-                if (len == 0 || (unsigned char)*at < ' ')
-                        *at = '?';
-                at += len > 0 ? len : 1;
-        }
         r->misses = mem_free(r->misses);
-        return text;
+        return text ? utf8_repair(text) : NULL; /* It becomes a JSON string in the status. */
 }
