@@ -19,6 +19,7 @@ import measure
 import peers
 import previous
 import report
+import template_bench
 from agent_bench import OURS, Job, say
 from daemons import UnixConnection
 from servers import Failed
@@ -26,8 +27,9 @@ from servers import Failed
 THEIRS = f"{OURS} {previous.VERSION}"
 TIMEOUT_SECONDS = 900
 READS = 1000
+START = "start with templates"
 GOALS = {"reload": previous.NO_WORSE, "status": previous.NO_WORSE, "metrics": previous.NO_WORSE,
-         "cached read": previous.NO_WORSE, "proxied read": previous.NO_WORSE}
+         "cached read": previous.NO_WORSE, "proxied read": previous.NO_WORSE, START: "<= 1.05"}
 
 
 class FlatJob(Job):
@@ -40,11 +42,14 @@ class FlatJob(Job):
 class Counted(agent_bench.Ours):
     """An agent under Callgrind that writes each secret to a file. It starts without instrumentation, which is much faster."""
 
+    counts_start = False
+
     def __init__(self, ground: Any, job: Job, program: str):
         self.program = program
         super().__init__(ground, job, 0, user=os.geteuid())  # Valgrind ignores a vgdb of another user.
         self.vgdb_prefix = f"--vgdb-prefix={self.agent.run_dir}/vgdb"
-        self.agent.prefix = [*self.agent.prefix, "valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no", self.vgdb_prefix,
+        self.agent.prefix = [*self.agent.prefix, "valgrind", "--quiet", "--tool=callgrind", self.vgdb_prefix,
+                             f"--instr-atstart={'yes' if self.counts_start else 'no'}",
                              f"--callgrind-out-file={self.agent.run_dir}/callgrind.%p"]
 
     def block(self, name: str, path: str) -> str:
@@ -76,13 +81,17 @@ class Counted(agent_bench.Ours):
         self.wait_until_idle()
         self.control("zero")
         self.send(method, path, times)
+        return self.dump(profile)
+
+    def dump(self, profile: Path) -> int:
+        """Wait until the agent is idle, and return its instructions since the start or the last reset."""
         self.wait_until_idle()
         self.control("dump")
         (dump,) = Path(self.agent.run_dir).glob(f"callgrind.{self.process.pid}.*")
         shutil.move(dump, profile)
         (total,) = re.findall(r"^totals: (\d+)$", profile.read_text(), re.MULTILINE)
         if not int(total):
-            raise Failed(f"Callgrind counted no instructions for {method} {path}; see {profile}")
+            raise Failed(f"Callgrind counted no instructions; see {profile}")
         return int(total)
 
 
@@ -93,10 +102,20 @@ class CountedProxy(Counted):
         return f'api_proxy {{ use_auto_auth_token = "force" }}\nlistener "unix" {{ address = "{self.socket}"  tls_disable = true }}\n'
 
 
+class CountedTemplates(Counted):
+    """The agent of the templates part, counted from its first instruction."""
+
+    counts_start = True
+
+    def block(self, name: str, path: str) -> str:
+        return str(template_bench.template(f"{self.out}/{name}", path))
+
+
 class Bench:
     def __init__(self, plan: Any, folder: str):
         count = 200 if plan.quick else 10000
         self.folder, self.job = folder, FlatJob(f"{count:,} KV secrets", count, 0)
+        self.templates = Job(f"{count // 10:,} templates", count // 10, 0)
         self.results = measure.Results()
         self.versions: dict[str, str] = {}
 
@@ -114,10 +133,15 @@ class Bench:
     def count(self, cell: str, who: str, agent: Counted, request: str, times: int = 1) -> None:
         say(f"{who}: {cell} ...")
         method, path = request.split()
-        profile = Path(self.folder, "callgrind", f"{who} {cell}.out".replace(" ", "-"))
-        profile.parent.mkdir(exist_ok=True)
-        each = agent.count(profile, method, path, times) / times
-        self.results.add(cell, who, thousands=each / 1e3, millions=each / 1e6)
+        self.record(cell, who, agent.count(self.profile(cell, who), method, path, times) / times)
+
+    def profile(self, cell: str, who: str) -> Path:
+        path = Path(self.folder, "callgrind", f"{who} {cell}.out".replace(" ", "-"))
+        path.parent.mkdir(exist_ok=True)
+        return path
+
+    def record(self, cell: str, who: str, instructions: float) -> None:
+        self.results.add(cell, who, thousands=instructions / 1e3, millions=instructions / 1e6)
 
     def run(self) -> None:
         peers.need("valgrind")
@@ -127,10 +151,13 @@ class Bench:
         ground = delivery_bench.Ground()
         try:
             say("starting the server, writing the secrets ...")
-            ground.start(0, ())
+            ground.start(self.templates.count, ())
             ground.write_many(self.job.count, lambda i: (f"flat/s{i}", agent_bench.kv_fields(i)))
             self.versions = {**ground.versions(), "Callgrind": peers.run("valgrind", "--version")}
             for who, program in programs.items():
+                say(f"{who}: {START} ...")
+                with self.instrumented(CountedTemplates(ground, self.templates, program)) as agent:
+                    self.record(START, who, agent.dump(self.profile(START, who)))
                 with self.instrumented(Counted(ground, self.job, program)) as agent:
                     self.count("status", who, agent, "GET /agent/v1/status")
                     self.count("metrics", who, agent, "GET /agent/v1/metrics")
@@ -147,11 +174,12 @@ class Bench:
                             self.results.ratio(cell, OURS, THEIRS, "thousands"), 3) for cell, wanted in GOALS.items()]
 
     def text(self) -> str:
-        figures = [*((f"{cell.capitalize()}, millions", cell, "millions", 1) for cell in ("reload", "status", "metrics")),
+        figures = [*((f"{cell.capitalize()}, millions", cell, "millions", 1) for cell in (START, "reload", "status", "metrics")),
                    *((f"{cell.capitalize()}, thousands", cell, "thousands", 1) for cell in ("cached read", "proxied read"))]
         return "\n\n".join([report.goals_table(self.targets()),
                             report.comparison("instructions", self.results, (OURS, THEIRS), figures),
-                            f"The agent has {self.job.label}, and the proxy has none. Versions: {self.versions}.\n"])
+                            f"The start has {self.templates.label}. Otherwise the agent has {self.job.label}, and the proxy has none. "
+                            f"Versions: {self.versions}.\n"])
 
 
 def bench(plan: Any, folder: str) -> Bench:

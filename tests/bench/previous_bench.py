@@ -1,5 +1,6 @@
-"""Both daemons beside those of the previous release, in turns: the agent's start and memory, and notesd's CPU time and latency."""
+"""Both daemons beside those of the previous release, in turns: the agent's start, memory and missing keys, and notesd's speed."""
 
+from pathlib import Path
 from typing import Any
 
 import app_bench
@@ -16,6 +17,8 @@ from servers import Failed
 OURS, THEIRS = "this checkout", previous.VERSION
 RATE = 3000
 ROTATIONS = 7  # in each round, one a second
+MISSES, RENDERS = 100_000, 10
+MISSING = f"{MISSES:,} missing keys"
 
 
 class Templates(template_bench.Ours):
@@ -34,6 +37,29 @@ class Templates(template_bench.Ours):
         return {**figures, **self.footprint()}
 
 
+class MissingKeys(Templates):
+    """One template prints a missing key in a loop. Each reload renders it again, which keeps the login out of the measurement."""
+
+    def head(self) -> str:
+        return f'listener "unix" {{ address = "{self.socket}" }}\ntemplate_config {{ cpu_limit = "20s" }}\n'
+
+    def block(self, name: str, path: str) -> str:
+        loop = f"{{{{ $secret := . }}}}{{{{ range loop {MISSES} }}}}{{{{ toJSON $secret.Data.data.pasword }}}}{{{{ end }}}}"
+        return str(template_bench.template(f"{self.out}/{name}", path, loop))
+
+    def run(self) -> dict[str, float]:
+        super().run()
+        output, cost = Path(self.out, "s0"), Cost(render=[self.process.pid])
+        for _ in range(RENDERS):
+            output.unlink()
+            self.agent.ask("POST", "reload")
+            self.process.wait_for("the file to be written again", output.exists)
+        figures = {"render_ms": cost.per(RENDERS)["render_us"] / 1e3}
+        if output.read_text() != "null" * MISSES:
+            raise Failed(f"the template did not print {MISSING}")
+        return figures
+
+
 class Bench(app_bench.Bench):
     def __init__(self, plan: Any, folder: str):
         super().__init__(plan, folder)
@@ -49,10 +75,10 @@ class Bench(app_bench.Bench):
         try:
             ground.start(self.jobs[-1].count, ())
             self.versions |= ground.versions()
-            for job in self.jobs:
+            for kind, job in [(MissingKeys, Job(MISSING, 1, 0)), *((Templates, job) for job in self.jobs)]:
                 for who, program in turns:
                     app_bench.say(f"{who}: {job.label} ...")
-                    agent = Templates(ground, job, program)
+                    agent = kind(ground, job, program)
                     try:
                         self.results.add(job.label, who, **agent.run())
                     finally:
@@ -105,10 +131,13 @@ class Bench(app_bench.Bench):
     def targets(self) -> list[report.Goal]:
         return [*(report.Goal(f"{title.rpartition(', ')[0]}, of {THEIRS}'s", previous.NO_WORSE,
                               self.results.ratio(cell, OURS, THEIRS, what)) for title, cell, what, _ in self.figures()),
+                report.Goal(f"{MISSING}: CPU of a render, of {THEIRS}'s", "<= 1.5",
+                            self.results.ratio(MISSING, OURS, THEIRS, "render_ms")),
                 report.Goal(f"notesd: failed requests in the comparison with {THEIRS}", "0", self.failures(OURS), 0)]
 
     def text(self) -> str:
-        figures = [*self.figures(), ("notesd: lists a second", "list", "per_second", 0),
+        figures = [*self.figures(), (f"{MISSING}: CPU of a render, ms", MISSING, "render_ms", 1),
+                   ("notesd: lists a second", "list", "per_second", 0),
                    ("notesd: rotations in a round", "rotating", "versions", 0)]
         remark = f"Medians of {self.plan.rounds} rounds. notesd {THEIRS} failed {self.failures(THEIRS)} requests."
         return "\n\n".join([report.goals_table(self.targets()), report.comparison("", self.results, (OURS, THEIRS), figures),

@@ -17,6 +17,15 @@ DEFAULT_INTERVAL_SECONDS = 300  # static_secret_render_interval of both agents
 SETTLE_SECONDS = 2
 CHANGED = "a-new-password"
 EXITING = "exit_on_retry_failure"
+FIELDS = "username={{ .Data.data.username }}\\npassword={{ .Data.data.password }}\\n"
+
+
+def template(destination: str, path: str, body: str = FIELDS) -> str:
+    return f'''template {{
+  destination = "{destination}"
+  perms       = "0600"
+  contents    = "{{{{ with secret \\"{path.replace("/", "/data/")}\\" }}}}{body}{{{{ end }}}}"
+}}'''
 
 
 class Candidate(agent_bench.Candidate):
@@ -26,12 +35,7 @@ class Candidate(agent_bench.Candidate):
         return self.settings
 
     def block(self, name, path):
-        fields = "username={{ .Data.data.username }}\\npassword={{ .Data.data.password }}\\n"
-        return f'''template {{
-  destination = "{self.out}/{name}"
-  perms       = "0600"
-  contents    = "{{{{ with secret \\"{path.replace("/", "/data/")}\\" }}}}{fields}{{{{ end }}}}"
-}}'''
+        return template(f"{self.out}/{name}", path)
 
 
 class Ours(Candidate):
