@@ -154,7 +154,10 @@ static bool is_self_signed(X509 *x)
         return is_root;
 }
 
-/* Adds each certificate of the text but roots, which a client has or does not trust (RFC 8446, 4.4.2). Return: 0, -EINVAL. */
+/*
+ * Adds each certificate of the text but roots, which a client has or does not trust (RFC 8446, 4.4.2). Return: 0; -EINVAL if the
+ * text cannot be read; -EKEYREJECTED if OpenSSL refuses a certificate, as it does if the key or the signature is too weak.
+ */
 static int add_chain(SSL_CTX *ctx, const char *pem)
 {
         BIO *bio = open_pem(pem);
@@ -166,7 +169,7 @@ static int add_chain(SSL_CTX *ctx, const char *pem)
                 return -EINVAL;
         while (r == 0 && (x = PEM_read_bio_X509(bio, NULL, no_passphrase, NULL))) {
                 if (!is_self_signed(x) && SSL_CTX_add1_chain_cert(ctx, x) != 1)
-                        r = -EINVAL;
+                        r = -EKEYREJECTED;
                 X509_free(x);
                 is_empty = false;
         }
@@ -187,9 +190,10 @@ static int use_chain(SSL_CTX *ctx, const json_t *data)
         if (json_is_array(chain) && json_array_size(chain) > 0) {
                 for (size_t i = 0; i < json_array_size(chain); i++) {
                         const char *pem = json_string_value(json_array_get(chain, i));
+                        int r = pem ? add_chain(ctx, pem) : -EINVAL;
 
-                        if (!pem || add_chain(ctx, pem) < 0)
-                                return -EINVAL;
+                        if (r < 0)
+                                return r;
                 }
                 return 0;
         }
@@ -236,6 +240,7 @@ static SSL_CTX *new_context(void)
 static char *fill_context(SSL_CTX *ctx, const json_t *data, X509 *leaf, EVP_PKEY *key, uint64_t *ret_not_after_usec)
 {
         uint64_t end_usec;
+        int r;
 
         if (!leaf)
                 return openssl_error("the certificate cannot be read");
@@ -249,8 +254,10 @@ static char *fill_context(SSL_CTX *ctx, const json_t *data, X509 *leaf, EVP_PKEY
                 return openssl_error("the certificate cannot be used");
         if (SSL_CTX_use_PrivateKey(ctx, key) != 1 || SSL_CTX_check_private_key(ctx) != 1)
                 return openssl_error("the private key does not match the certificate");
-        if (use_chain(ctx, data) < 0)
-                return openssl_error("the CA chain cannot be read");
+        r = use_chain(ctx, data);
+        if (r < 0)
+                return openssl_error(r == -EKEYREJECTED ? "the CA chain cannot be used"
+                                                        : "the CA chain cannot be read");
         *ret_not_after_usec = end_usec;
         return NULL;
 }

@@ -53,10 +53,10 @@ static char *pem_of(BIO *bio)
         return text;
 }
 
-/* issuer NULL: self-signed. */
-static struct issued issue(const char *name, const struct issued *issuer, long from, long until)
+/* Steals key. issuer NULL: self-signed. */
+static struct issued issue_for_key(EVP_PKEY *key, const char *name, const struct issued *issuer, long from, long until)
 {
-        struct issued i = {.key = EVP_EC_gen("P-256"), .cert = X509_new()};
+        struct issued i = {.key = key, .cert = X509_new()};
         X509_NAME *subject = X509_NAME_new();
         BIO *bio;
 
@@ -83,6 +83,11 @@ static struct issued issue(const char *name, const struct issued *issuer, long f
         assert_int_equal(PEM_write_bio_PrivateKey(bio, i.key, NULL, NULL, 0, NULL, NULL), 1);
         i.key_pem = pem_of(bio);
         return i;
+}
+
+static struct issued issue(const char *name, const struct issued *issuer, long from, long until)
+{
+        return issue_for_key(EVP_EC_gen("P-256"), name, issuer, from, until);
 }
 
 static void issued_done(struct issued *i)
@@ -419,11 +424,30 @@ static void the_chain_is_sent_without_its_root(void **state)
 
         json_array_append_new(json_object_get(data, "ca_chain"), json_string("damaged"));
         assert_int_equal(tls_swap(s->tls, data, &error), -EINVAL);
-        assert_non_null(strstr(error, "chain"));
+        assert_non_null(strstr(error, "the CA chain cannot be read"));
         mem_free(error);
         json_decref(data);
         issued_done(&root);
         issued_done(&middle);
+        issued_done(&leaf);
+}
+
+static void weak_chain_is_not_called_unreadable(void **state)
+{
+        struct scene *s = *state;
+        struct issued root = issue("root", NULL, -HOUR, HOUR);
+        struct issued weak = issue_for_key(EVP_RSA_gen(768), "weak", &root, -HOUR, HOUR);
+        struct issued leaf = issue("leaf", &weak, -HOUR, HOUR);
+        json_t *data = data_of(leaf.cert_pem, leaf.key_pem);
+        char *error = NULL;
+
+        json_array_append_new(json_object_get(data, "ca_chain"), json_string(weak.cert_pem));
+        assert_int_equal(tls_swap(s->tls, data, &error), -EINVAL);
+        assert_string_equal(error, "the CA chain cannot be used: ca key too small");
+        mem_free(error);
+        json_decref(data);
+        issued_done(&root);
+        issued_done(&weak);
         issued_done(&leaf);
 }
 
@@ -800,6 +824,7 @@ int main(void)
                 TEST(what_cannot_be_used_leaves_the_old_certificate_in_place),
                 TEST(members_that_are_missing_are_named),
                 TEST(the_chain_is_sent_without_its_root),
+                TEST(weak_chain_is_not_called_unreadable),
                 TEST(self_issued_rollover_certificate_is_sent),
                 TEST(old_protocols_are_refused),
                 TEST(alpn_knows_http_1_1_alone),
