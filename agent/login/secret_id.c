@@ -1,4 +1,4 @@
-/* agent/login/secret_id.c: looks up the secret ID once for each start, login, reload and new ID. */
+/* agent/login/secret_id.c: looks up the secret ID after each start, login, reload and new ID, and hourly until that succeeds. */
 #include "agent/login/secret_id.h"
 
 #include "common/log.h"
@@ -21,7 +21,6 @@ static void report(struct secret_id_check *c, char *missing_rule)
 static void fail(struct secret_id_check *c, const struct vault_reply *reply, const char *path, const char *capability)
 {
         if (vault_is_policy_denial(reply)) {
-                c->next_usec = USEC_NEVER;
                 report(c, mem_printf("path \"%s\" { capabilities = [\"%s\"] }", path, capability));
         } else if (reply->status > 0) {
                 log_warn("login: the lookup for verify_secret_id failed with HTTP status %ld; retrying within an hour",

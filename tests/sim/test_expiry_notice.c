@@ -377,7 +377,7 @@ static void unknown_secret_id_is_reported_after_a_second_lookup(void **state)
         (void)state;
 }
 
-static void denied_lookup_warns_daily_and_waits_for_a_reload(void **state)
+static void denied_lookup_warns_daily_and_is_repeated_by_a_reload(void **state)
 {
         world.token_s = HOUR;
         world_at(LOOKUP)->denied_tokens = 1;
@@ -385,13 +385,32 @@ static void denied_lookup_warns_daily_and_waits_for_a_reload(void **state)
         configure(IDLE);
         world_run_for(2 * DAY + HOUR);
         assert_int_equal(notices.count, 3);
-        assert_int_equal(world_asked(LOOKUP), 1);
+        assert_in_range(world_asked(LOOKUP), 49, 51); /* once an hour */
         configure(IDLE);
         assert_int_equal(count_warnings(RULE), 1);
         assert_expiring("secret_id");
         world_at(LOOKUP)->denied_tokens = 0;
         configure(IDLE);
         assert_expiring("");
+        assert_int_equal(world.logins, 1);
+        (void)state;
+}
+
+static void repaired_policy_ends_the_warning_within_an_hour(void **state)
+{
+        unsigned lookups;
+
+        world_at(LOOKUP)->denied_tokens = 1;
+        store_secret_id("first", 0, 0);
+        configure(IDLE);
+        world_run_for(60);
+        assert_expiring("secret_id");
+        world_at(LOOKUP)->denied_tokens = 0;
+        world_run_for(HOUR);
+        assert_expiring("");
+        lookups = world_asked(LOOKUP);
+        world_run_for(DAY);
+        assert_int_equal(world_asked(LOOKUP), lookups);
         assert_int_equal(world.logins, 1);
         (void)state;
 }
@@ -499,7 +518,8 @@ int main(void)
                 world_test(secret_id_that_changed_during_a_restart_ends_the_warning),
                 world_test(new_secret_id_that_a_standby_lacks_is_not_called_invalid),
                 world_test(unknown_secret_id_is_reported_after_a_second_lookup),
-                world_test(denied_lookup_warns_daily_and_waits_for_a_reload),
+                world_test(denied_lookup_warns_daily_and_is_repeated_by_a_reload),
+                world_test(repaired_policy_ends_the_warning_within_an_hour),
                 world_test(new_login_repeats_a_denied_lookup_and_logs_its_date),
                 world_test(reload_overtakes_a_denial_in_flight),
                 world_test(denied_token_lookup_is_named_until_the_setting_is_removed),
