@@ -8,6 +8,9 @@
 #include "agent/keeper/mounts.h"
 #include "agent/keeper/source.h"
 
+/* A folder still lists a deleted secret of KV version 2, so one deletion stops a template that reads each entry. */
+#define FETCH_LOOP_HINT "; a loop over a folder can skip it with optionalSecret"
+
 struct auth;
 struct ca_bundle;
 struct config_secret;
@@ -19,7 +22,7 @@ enum fetch_mount {
         FETCH_MOUNT_SETTLED,
         FETCH_MOUNT_AWAITED, /* another secret is looking up what may be the same mount */
         FETCH_MOUNT_LEADING, /* other secrets wait for this one's lookup */
-        FETCH_MOUNT_SUSPECT, /* the known mount may be out of date, so it is looked up before the next request */
+        FETCH_MOUNT_SUSPECT, /* The mount may have changed or become visible, so it is looked up before the next request. */
         FETCH_MOUNT_FRESH,   /* it was looked up for this very request */
 };
 

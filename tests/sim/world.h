@@ -67,6 +67,10 @@ struct world_node { /* of a cluster: the one at http://127.0.0.1:NUMBER */
         unsigned asked, probed;
 };
 
+struct world_mount {
+        const char *path, *type, *version; /* "secret/", "kv", "2" */
+};
+
 struct world {
         double now_s, wall_off_s;
         uint64_t random;
@@ -102,6 +106,7 @@ struct world {
         void (*on_response)(const struct world_response *r); /* Called before the agent gets it; may be NULL. */
         /* A further secrets engine, which may be NULL. It returns the HTTP status and a new body, or 0 for another engine's path. */
         int (*engine)(const char *method, const char *path, const json_t *body, json_t **ret_body);
+        struct world_mount engine_mount; /* What a lookup reports of that engine. Without a path, the lookup is denied. */
         struct world_token token[256];
         unsigned tokens;
         unsigned content; /* of the KV secrets */

@@ -463,6 +463,8 @@ static void kv_of_both_versions_is_understood(void **state)
         assert_string_equal(r.error, "this version of the secret was deleted or destroyed");
         assert_null(r.data);
         assert_true(r.deleted);
+        assert_true(r.is_restorable);
+        assert_int_equal(r.deleted_version, 3);
         vault_reply_done(&r);
         for (int i = 0; i < 2; i++) { /* of a mount of version 1: a deleted one of version 2 is a 404 */
                 r = read_kv(200, i ? "null" : "7", i ? "2026-02-01T00:00:00Z" : "", "kv");
