@@ -131,7 +131,7 @@ def test_deleted_secret_is_explained_until_it_is_restored(site):
     site.allow(f"{kv}/*")
     for name in ("app", "shops/a", "shops/b", "shops/b"):
         site.put(kv, name)
-    loop = f"{{{{ range secrets `{kv}/shops` }}}}{{{{ with secret (print `{kv}/shops/` .) }}}}[{{{{ .Data.data.key }}}}]{{{{ end }}}}{{{{ end }}}}"
+    loop = "{{ range secrets `KV/shops` }}[{{ (secret (print `KV/shops/` .)).Data.data.key }}]{{ end }}".replace("KV", kv)
     site.start(template("out", loop) + f'secret "app" {{ path = "{kv}/app"  refresh = "1s"  file "@/app" {{}} }}\n', failures=0)
     site.agent.wait_ready()
 
