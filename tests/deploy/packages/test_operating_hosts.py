@@ -6,6 +6,7 @@ import shlex
 
 import pytest
 
+import plain_shell
 from box import Box, wait_until
 from connect_proxy import connect_proxy
 from operating import code
@@ -72,7 +73,7 @@ def test_expired_secret_id_is_found_by_relogin_and_replaced(own_box, paste, prog
 
 
 def test_only_this_hosts_encrypted_secret_id_is_destroyed(own_box, paste, program):
-    """The second round starts with an ID that the answer has stored. Retiring needs the accessor while the agent is stopped."""
+    """The second round starts with an ID that the answer has stored. At the end, the agent is retired."""
     task, role = "replace the secret ID", "auth/approle/role/notes"
     other_host = paste(f"vault write -f -field=secret_id_accessor {role}/secret-id")
 
@@ -80,16 +81,21 @@ def test_only_this_hosts_encrypted_secret_id_is_destroyed(own_box, paste, progra
         return set(json.loads(paste(f"vault list -format=json {role}/secret-id")))
 
     for _ in range(2):
-        old = paste(code(task, "systemd-creds decrypt"))
+        old = paste(code(task, "tr "))
         assert accessors() == {other_host, old}
         paste(code(task, "# systemd").partition("# Compose")[0])
-        paste(code(task, "leasekeeper relogin"))
+        assert paste(code(task, "tr ")) != old
         paste(code(task, "vault write").replace("ACCESSOR", old))
+        paste(code(task, "leasekeeper relogin"))
         assert old not in accessors()
     reboot(own_box.box)
-    paste(program, USER)
-    paste("systemctl mask --now leasekeeperd")
-    assert accessors() == {other_host, paste(code(task, "systemd-creds decrypt"))}
+
+    user, last = paste(program, USER).partition("@")[0], paste(code(task, "tr "))
+    own_box.box.sh(f"cat >>{CONFIG}", code("retire an agent", "on_stop") + "\n")
+    assert code("retire an agent", "all leases") in paste(code("retire an agent", "# systemd").partition("# Compose")[0])
+    wait_until("the user to be dropped", lambda: user not in own_box.mariadb.users("notes"))
+    paste(code(task, "vault write").replace("ACCESSOR", last))
+    assert accessors() == {other_host}
 
 
 def test_new_host_gets_its_own_credentials(own_box, debs, image, pair, paste, program):
@@ -103,7 +109,7 @@ def test_new_host_gets_its_own_credentials(own_box, debs, image, pair, paste, pr
         new.copy_in(pair.bao.program, "/usr/local/bin/vault")
         new.sh("base64 -d | tar -xP", paste("tar -cP ~/agent.tar ~/.vault-token /etc/vault-ca.pem /opt/myapp | base64"))
         script = paste("declare -p VAULT_ADDR VAULT_CACERT") + code("add a host", "useradd")
-        new.sh(f"cd && timeout 120 bash -euo pipefail -c {shlex.quote(script)}")
+        new.sh(f"cd && timeout 120 {plain_shell.command_line(script)}")
         new_user = new.sh(f"bash -c {shlex.quote(program)}").strip()
         assert new_user.startswith("v-approle-notes-") and new_user != old_user.strip()
         show = f"runuser -u myapp -- {CERTIFICATE} -subject -serial"

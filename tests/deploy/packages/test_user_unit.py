@@ -5,6 +5,7 @@ import shlex
 
 import pytest
 
+import plain_shell
 from box import INSTALL, derive_image, provision, wait_until
 from operating import code
 
@@ -35,7 +36,7 @@ def test_user_unit_survives_a_logout_a_restart_and_a_reboot(own_box, debs):
     export = re.search(r"^export .*", commands, re.M)[0]
 
     def in_session(script):
-        return box.sh(f"systemd-run -q --wait --pipe runuser -l web -c {shlex.quote('set -e; ' + script).replace('$', '$$')}").strip()
+        return box.sh(f"systemd-run -q --wait --pipe runuser -l web -c {shlex.quote(plain_shell.command_line(script)).replace('$', '$$')}").strip()
 
     def database_user():
         return in_session(f"{export}; leasekeeper get db username")

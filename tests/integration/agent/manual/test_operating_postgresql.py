@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+import plain_shell
 from daemons import base_env, bin_dir, policy_of
 from manual import replace_all
 from operating import code
@@ -25,7 +26,7 @@ def environment(pool):
 
 
 def sh(pool, script):
-    done = subprocess.run(["bash", "-eo", "pipefail", "-c", script], env=environment(pool), cwd=pool.agent.dir, capture_output=True,
+    done = subprocess.run(plain_shell.arguments(script), env=environment(pool), cwd=pool.agent.dir, capture_output=True,
                           text=True, check=False, timeout=120)
     assert done.returncode == 0, f"{script}\n{done.stderr}"
     return done.stdout
@@ -61,11 +62,12 @@ def test_leftover_and_revived_users_are_dropped(pg_pool):
         return pool.agent.ask("GET", "secrets/db").json()["data"]
 
     def users():
-        return {name for (name,) in pool.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-approle-%'")}
+        return {name for (name,) in pool.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%'")}
 
     young, old, foreign = (f"v-approle-{role}-4Zr8-{int(time.time()) - hours * 3600}"
                            for role, hours in ((LONG_ROLE[:8], 23), (LONG_ROLE[:8], 25), ("shop", 25)))
     pool.sql("".join(f'CREATE ROLE "{name}";' for name in (young, old, foreign)))
+    of_another_login = pool.vault.read(path)["data"]
     revived, before = current(), users()
     sh(pool, listing + code(task, "psql -X -f"))
     assert users() == before - {old} and logs_in(pool, revived)
@@ -81,7 +83,7 @@ def test_leftover_and_revived_users_are_dropped(pg_pool):
     wait_until("the last rotation to end", lambda: pool.agent.status()["secrets"][0]["state"] == "valid")
     sh(pool, code(task, "leasekeeper rotate"))
     assert not logs_in(pool, revived) and logs_in(pool, current())
-    assert users() == before - {old, young, revived["username"]} | {current()["username"]}
+    assert users() == before - {old, young, revived["username"], of_another_login["username"]} | {current()["username"]}
 
 
 @pytest.mark.slow
