@@ -13,6 +13,7 @@ from instance import Instance
 from load import Handshakes
 from manual import code_of
 from myapp import admit_myapp
+from plain_shell import command_line
 from recipes import block as recipe
 from recipes import blocks as recipes
 from servers import free_port
@@ -105,12 +106,12 @@ def test_nginx_gets_a_bought_certificate_and_survives_a_wrong_key(installed):
     box.copy_in(d.bao.program, "/usr/local/bin/vault")
     vault = f"cd; export VAULT_ADDR={d.bao.address} VAULT_CACERT=/etc/leasekeeper/vault-ca.pem; "
     box.sh(vault + "vault login -no-print -", d.vault.token)
-    store, renew = vault + recipe(heading, "sh").replace("kv/notes/www", path), code_of("docs/RECIPES.md", "leasekeeper rotate www")
+    store, renew = (block.replace("kv/notes/www", path) for block in recipes(heading, "sh"))
 
     def buy(days, key="privkey.pem"):
         box.sh(f"cd; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -days {days} "
                f"-keyout {key} -out fullchain.pem")
-        box.sh(store)
+        box.sh(command_line(store, vault))
         return ssl.PEM_cert_to_DER_cert(box.sh("cat ~/fullchain.pem"))
 
     def presented():
@@ -135,13 +136,13 @@ def test_nginx_gets_a_bought_certificate_and_survives_a_wrong_key(installed):
     assert box.sh(f"({cron_job}) 2>&1") == ""
 
     buy(90, key="another.pem")
-    refused = box.try_sh(renew.replace(" wait", " wait -timeout 10s"))
+    refused = box.try_sh(command_line(renew.replace(" wait", " wait -timeout 10s")))
     assert refused.returncode == 1 and "nginx.service" in refused.stderr, refused
     assert presented() == second and box.try_sh("nginx -t").returncode != 0
-    box.sh(f"{vault}vault kv rollback -version=2 {path} && {renew} && nginx -t")
+    box.sh(command_line(f"vault kv rollback -version=2 {path}\n{renew}nginx -t", vault))
 
     third = buy(90)
-    box.sh(renew)
+    assert box.sh(command_line(renew)).endswith(box.sh("openssl x509 -in ~/fullchain.pem -noout -enddate"))
     wait_until("the new workers", lambda: presented() == third)
     assert box.pid("nginx") == pid
 
@@ -210,7 +211,7 @@ def test_a_socket_unit_holds_requests_at_boot_and_during_rotations(installed):
     socket_unit, service = recipes("A socket unit", "ini")
     box.put("/srv/myapp/app.py", WSGI_APPLICATION.format(dbinfo=d.dbinfo()))
     install_units(d, {"myapp.socket": socket_unit.replace(":8000", f":{port}"), "myapp.service": service})
-    box.sh(recipe("A socket unit", "sh"))
+    box.sh(command_line(recipe("A socket unit", "sh")))
 
     def send():
         sent.append(str(len(sent)))
@@ -248,7 +249,7 @@ def test_a_timer_rotates_the_database_user(installed):
     box.sh(f"systemctl start {' '.join(copies)}")
     times = [int(box.sh(f'date +%s -d "$(systemctl show -P NextElapseUSecRealtime {copy})"')) for copy in copies]
     assert 60 < max(times) - min(times) <= 3600
-    box.sh(recipe(heading, "sh"))
+    box.sh(command_line(recipe(heading, "sh")))
     box.reboot()
     wait_healthy(d)
     assert box.is_active("rotate-db.timer")
