@@ -2,11 +2,12 @@
 
 import json
 import re
-import shlex
 from pathlib import Path
 
 import pytest
 from box import TOP, wait_until
+from manual import replace_all
+from plain_shell import command_line, failures
 from stand import provision
 
 UNIT = """[Service]
@@ -37,64 +38,103 @@ ExecStart=/bin/cp /run/app/db.env /run/app/in-use
 """
 
 
-@pytest.mark.parametrize("sandbox", ["", SANDBOX, OWN_DIRECTORY], ids=["root", "sandboxed", "own-runtime-directory"])
-def test_switch_and_way_back(own_box, debs, sandbox):
-    box, names, bao = own_box.box, own_box.stand.names, own_box.bao
+class Host:
+    """A host whose unit runs Vault Agent with the page's example. Any unit but vault-agent logs in with a token file."""
+
+    def __init__(self, deployment, sandbox, unit):
+        self.deployment, self.box, self.unit, self.users = deployment, deployment.box, unit, []
+        self.config, self.drop_in = f"/etc/{unit}.hcl", f"/etc/systemd/system/{unit}.service.d/switch.conf"
+        self.login_dir = "/run/app-login" if sandbox == OWN_DIRECTORY else "/run/app"
+        self.has_approle = unit == "vault-agent"
+        box, names, bao = self.box, deployment.stand.names, deployment.bao
+        page = replace_all(box.sh("cat /usr/share/doc/leasekeeper/MIGRATING.md"), {
+            "auth/approle/role/app/secret-id": names.secret_id_path, "database/creds/app": names.creds_path,
+            '"https://vault.example:8200"': f'"{bao.address}"  ca_cert = "/etc/vault-ca.pem"',
+            "/run/app/secret-id": f"{self.login_dir}/secret-id", "unit=vault-agent": f"unit={unit}",
+            "config=/etc/vault-agent.hcl": f"config={self.config}"})
+        if sandbox:
+            page = page.replace("systemctl restart app", "cp /run/app/db.env /run/app/in-use")
+        if self.has_approle:
+            box.put("/etc/app/role-id", provision.role_id(deployment.vault, names))
+        else:
+            page = re.sub(r'method "approle" .*', 'method "token_file" { config { token_file_path = "/etc/app/token" } }', page)
+            page = page.replace("deliver && ", "")
+            token = deployment.vault.write("auth/token/create", {"policies": [names.policy], "period": "1h"})["auth"]["client_token"]
+            box.put("/etc/app/token", token, "0600", "daemon:root")
+        self.prelude, self.check, self.write_drop_in, self.switch, self.back = re.findall(r"```sh\n(.*?)```", page, re.S)
+
+        box.copy_in(str(Path(TOP, "build/vault/bin/vault").resolve()), "/usr/local/bin/vault")
+        box.put("/etc/vault-ca.pem", Path(bao.ca_file).read_text())
+        box.put(self.config, re.search(r"```hcl\n(.*?)```", page, re.S)[1])
+        box.put(f"/etc/systemd/system/{unit}.service", UNIT.replace("/etc/vault-agent.hcl", self.config) + sandbox)
+        box.put("/etc/systemd/system/app.service", APP)
+        box.sh(f"install -d -o {'daemon' if sandbox else 'root'} {self.login_dir} && systemctl daemon-reload")
+        self.paste(f"{'deliver && ' if self.has_approle else ''}systemctl start {unit}")
+
+    def command(self, script, token):
+        exports = f"export VAULT_ADDR={self.deployment.bao.address} VAULT_CACERT=/etc/vault-ca.pem VAULT_TOKEN={token}"
+        return "timeout 120 " + command_line(script, exports)
+
+    def paste(self, script):
+        return self.box.sh(self.command(self.prelude + script, self.deployment.vault.token))
+
+    def expect_no_change_from(self, script):
+        """Run a script that must fail. Vault refuses its token."""
+        def state():
+            return self.box.pid(self.unit), self.box.try_sh(f"cat {self.drop_in}; find /run -name tokens.json").stdout
+        before, done = state(), self.box.try_sh(self.command(script, "refused"))
+        assert failures(done.stderr) and state() == before, done
+
+    def exists(self, user):
+        return bool(self.deployment.stand.mariadb.sql(f"SELECT 1 FROM mysql.user WHERE User = '{user}'"))
+
+    def expect_new_credentials_from(self, program):
+        def new_user():
+            return set(re.findall(r"DB_USER=(\S+)\n", self.box.try_sh("cat /run/app/in-use").stdout)) - set(self.users)
+        wait_until("the application to get new credentials", new_user)
+        self.users.extend(new_user())
+        assert self.exists(self.users[-1])
+        assert self.box.sh(f"cat /proc/{self.box.pid(self.unit)}/comm").strip() == program
+        self.box.sh(f"test ! -e {self.login_dir}/secret-id")
+
+
+@pytest.mark.parametrize("sandbox, unit", [("", "vault-agent"), (SANDBOX, "app-secrets"), (OWN_DIRECTORY, "vault-agent")],
+                         ids=["root", "sandboxed-second-site", "own-runtime-directory"])
+def test_switch_and_way_back(own_box, debs, sandbox, unit):
+    box = own_box.box
     own_box.provision()
     box.install([debs.agent])
-    box.copy_in(str(Path(TOP, "build/vault/bin/vault").resolve()), "/usr/local/bin/vault")
-    box.put("/etc/vault-ca.pem", Path(bao.ca_file).read_text())
-    page = box.sh("cat /usr/share/doc/leasekeeper/MIGRATING.md")
-    page = page.replace("auth/approle/role/app/secret-id", names.secret_id_path).replace("database/creds/app", names.creds_path)
-    page = page.replace('"https://vault.example:8200"', f'"{bao.address}"  ca_cert = "/etc/vault-ca.pem"')
-    login_dir = "/run/app-login" if sandbox == OWN_DIRECTORY else "/run/app"
-    page = page.replace("/run/app/secret-id", f"{login_dir}/secret-id")
-    if sandbox:
-        page = page.replace("systemctl restart app", "cp /run/app/db.env /run/app/in-use")
-    prelude, check, switch, back = re.findall(r"```sh\n(.*?)```", page, re.S)
-    exports = f"export VAULT_ADDR={bao.address} VAULT_CACERT=/etc/vault-ca.pem VAULT_TOKEN={own_box.vault.token}\n"
-    users = []
+    host = Host(own_box, sandbox, unit)
+    host.expect_new_credentials_from("vault")
 
-    def paste(script):
-        return box.sh(f"timeout 120 bash -euo pipefail -c {shlex.quote(exports + prelude + script)}")
-
-    def expect_new_credentials_from(program):
-        def new_user():
-            return set(re.findall(r"DB_USER=(\S+)\n", box.try_sh("cat /run/app/in-use").stdout)) - set(users)
-        wait_until("the application to get new credentials", new_user)
-        users.extend(new_user())
-        assert users[-1] in own_box.stand.users()
-        assert box.sh(f"cat /proc/{box.pid('vault-agent')}/comm").strip() == program
-        box.sh(f"test ! -e {login_dir}/secret-id")
-
-    box.put("/etc/vault-agent.hcl", re.search(r"```hcl\n(.*?)```", page, re.S)[1])
-    box.put("/etc/app/role-id", provision.role_id(own_box.vault, names))
-    box.put("/etc/systemd/system/vault-agent.service", UNIT + sandbox)
-    box.put("/etc/systemd/system/app.service", APP)
-    box.sh(f"install -d -o {'daemon' if sandbox else 'root'} {login_dir} && systemctl daemon-reload")
-    paste("deliver && systemctl start vault-agent")
-    expect_new_credentials_from("vault")
-
-    assert "/run/app/db.env" in paste(check)
+    assert "/run/app/db.env" in host.paste(host.check)
     if sandbox == OWN_DIRECTORY:
-        box.sh("""echo 'state_dir = "/run/leasekeeper-vault-agent/state"' >>/etc/vault-agent.hcl""")
-    assert names.creds_path in paste(switch)
-    expect_new_credentials_from("leasekeeperd")
-    assert "timed out" not in box.messages("-u vault-agent")
+        box.sh(f"""echo 'state_dir = "/run/leasekeeper-vault-agent/state"' >>{host.config}""")
+    host.paste(host.write_drop_in)
+    host.expect_no_change_from(host.write_drop_in)  # A new shell lacks the variables.
+    if host.has_approle:
+        host.expect_no_change_from(host.prelude + host.switch)
+    assert own_box.stand.names.creds_path in host.paste(host.switch)
+    host.expect_new_credentials_from("leasekeeperd")
+    assert host.exists(host.users[0])  # Vault Agent's user is left to expire.
+    assert "timed out" not in box.messages(f"-u {unit}")
     (tokens,) = box.sh("find /run /dev/shm -name tokens.json").split()
-    assert tokens.startswith("/run/leasekeeper-vault-agent/")
+    assert tokens.startswith(f"/run/leasekeeper-{unit}/")
     assert box.sh(f"stat -c %a {Path(tokens).parent} /run/app").split() == ["700", "750" if sandbox == OWN_DIRECTORY else "755"]
 
     logins, versions = own_box.logins(), own_box.versions()
-    box.sh("systemctl reload vault-agent")
-    wait_until("the reload", lambda: "configuration reloaded" in box.messages("-u vault-agent"))
-    box.sh("systemctl restart vault-agent")
+    box.sh(f"systemctl reload {unit}")
+    wait_until("the reload", lambda: "configuration reloaded" in box.messages(f"-u {unit}"))
+    box.sh(f"systemctl restart {unit}")
     assert (own_box.logins(), own_box.versions()) == (logins, versions)
-    assert json.loads(box.sh("leasekeeper status -json"))["pid"] == box.pid("vault-agent")
+    assert json.loads(box.sh("leasekeeper status -json"))["pid"] == box.pid(unit)
     box.sh("leasekeeper rotate /run/app/db.env")
-    expect_new_credentials_from("leasekeeperd")
+    host.expect_new_credentials_from("leasekeeperd")
 
-    paste(back)
-    expect_new_credentials_from("vault")
+    host.expect_no_change_from(host.back)
+    if host.has_approle:
+        host.expect_no_change_from(host.prelude + host.back)
+    assert re.search(r"Main PID: \d+ \(vault\)", host.paste(host.back))
+    host.expect_new_credentials_from("vault")
     assert box.try_sh("leasekeeper status").returncode == 1
     assert box.sh("find /run /dev/shm -name tokens.json") == ""
