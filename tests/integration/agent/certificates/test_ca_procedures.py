@@ -11,7 +11,7 @@ import pytest
 import provision
 from manual import replace_all
 from recipes import block, blocks
-from sites import ADMINISTRATOR_POLICY, follow, host, hosts, prefix, refuse, site  # noqa: F401
+from sites import follow, host, hosts, prefix, refuse, site  # noqa: F401
 
 pytestmark = pytest.mark.vault
 RECIPE = "Mutual TLS"
@@ -34,9 +34,6 @@ class Authority:
         if site != "tutorial":
             issuer = self.vault.read(f"{host.pki_mount}/config/issuers")["data"]["default"]
             host.sh(f"vault patch pki_int/roles/notes issuer_ref={issuer}")
-            # The administrator shares the agent's policy, whose read-only rule for this path would override the rule for "*".
-            rule = f'path "{self.mount}/issuer/+" {{ capabilities = ["delete"] }}'
-            self.vault.write("sys/policies/acl/administrator", {"policy": f"{ADMINISTRATOR_POLICY}\n{rule}"})
         if 'secret "trust"' not in host.config.read_text():
             trust, certificate = re.sub(r".*on_change.*\n", "", self.adapt(block(RECIPE, "hcl"))).split("\ncertificate ")
             host.add(trust)
