@@ -330,3 +330,27 @@ def test_slow_lookups_of_paths_end_with_the_timeout(scene):
     assert late.returncode == 1 and late.stderr.startswith("leasekeeper: unfinished after 1s:\n")
     assert "of the names were not looked up in time" in late.stderr and "no such secret" not in late.stderr
     assert (once.returncode, once.stderr) == (0, "")
+
+
+def test_only_a_library_with_a_lease_gets_the_hint_about_pools(site):
+    site.start(site.db(grace="10m"), site.api())
+    site.program(*USER, script=f"trap '{until_exists(site.agent.dir / 'stop')}; exit' TERM")
+
+    def report(name, verb, **fields):
+        version = site.agent.ask("GET", f"secrets/{name}?consumer=app").json()["version"]
+        assert site.agent.ask("POST", f"secrets/{name}/{verb}", {"version": version, "consumer": "app", **fields}).status < 300
+
+    with socket.socket(socket.AF_UNIX) as stream:
+        stream.connect(site.agent.socket)
+        stream.sendall(b"GET /agent/v1/watch?name=db&name=api&consumer=app HTTP/1.1\r\nHost: x\r\n\r\n")
+        report("db", "ack")
+        report("api", "ack")
+        site.write(key="second")
+        site.succeed("rotate")
+        lines = site.unfinished().splitlines()
+        assert sum("still uses an older version" in line for line in lines) == 3
+        assert [line.partition("/")[2] for line in lines if "pool" in line and " db: " in line] == [
+            "app still uses an older version; a pool does so until its new login works and all its old connections are returned"]
+        assert "pool" not in site.unfinished("api")
+        report("db", "reject", reason="unusable")
+        assert "pool" not in site.wait_for_failure("has rejected the new version")
