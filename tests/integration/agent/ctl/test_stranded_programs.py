@@ -202,7 +202,9 @@ def test_only_a_server_that_crashes_alarms(site):
     server = start_server(site)
     (site.agent.dir / "crash").touch()
     assert server.popen.wait(60) == 3
-    assert UNREADY in site.wait_for_alarm("db: ")
+    alarm = site.wait_for_alarm("db: ")
+    cause = f"{UNREADY} with the current version, because it has crashed; the output of {os.geteuid()}/exec-"
+    assert cause in alarm and cause in site.unfinished()
     (site.agent.dir / "crash").unlink()
     start_server(site)
     site.wait()
