@@ -36,7 +36,8 @@ def test_user_unit_survives_a_logout_a_restart_and_a_reboot(own_box, debs):
     export = re.search(r"^export .*", commands, re.M)[0]
 
     def in_session(script):
-        return box.sh(f"systemd-run -q --wait --pipe runuser -l web -c {shlex.quote(plain_shell.command_line(script)).replace('$', '$$')}").strip()
+        command = shlex.quote(plain_shell.command_line(script)).replace("$", "$$")
+        return box.sh(f"systemd-run -q --wait --pipe runuser -l web -c {command}").strip()
 
     def database_user():
         return in_session(f"{export}; leasekeeper get db username")
