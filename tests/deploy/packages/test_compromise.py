@@ -53,6 +53,7 @@ def test_the_steps_revoke_everything_and_outlast_a_reboot(own_box, debs, paste, 
     assert all(accepts(database, one) for one in stolen)
 
     follow(STOP)
+    paste.attempt(STOP)  # A second run must not put the mask in place of the saved unit.
     assert_stopped()
     follow(code_in(STEPS, "vault delete"))
     follow(REVOKE_TOKENS)
@@ -71,7 +72,9 @@ def test_the_steps_revoke_everything_and_outlast_a_reboot(own_box, debs, paste, 
         follow(script.replace("vault auth enable approle\n", ""))
     follow(login, "...invalid...")
     follow(START)
-    follow("leasekeeper wait; leasekeeper health -strict")
+    assert "myapp.off" in paste.attempt(START).stderr
+    box.sh("test -d /run/leasekeeper/state")
+    follow("leasekeeper wait && leasekeeper health -strict")
     wait_until("the application", lambda: box.try_sh(f"curl -sf http://127.0.0.1:{port}/").returncode == 0)
     assert all(accepts(database, one) for one in logins()) and not any(accepts(database, one) for one in stolen)
     assert box.sh("systemctl is-enabled leasekeeperd myapp") == "enabled\nenabled\n"
