@@ -28,7 +28,8 @@ class Setup:
         server.sql(sql.replace("notes", self.name))
         host.vault.write(f"sys/mounts/{self.mount}", {"type": "database"})
         self.commands = replace_all(commands, {
-            " database/": f" {self.mount}/", "db.example:5432/notes": f"127.0.0.1:{server.port}/{self.name}", "notes_": f"{self.name}_"})
+            " database/": f" {self.mount}/", "db.example:5432/notes": f"127.0.0.1:{server.port}/{self.name}",
+            "notes_": f"{self.name}_"})
         self.initial = {"username": f"{self.name}_vault", "password": "initial"}
 
     def issue(self):
@@ -66,12 +67,12 @@ def test_role_is_dropped_although_it_created_tables(host, follow, setup):
     host.vault.write("sys/leases/renew", {"lease_id": old["lease_id"]})
 
     with setup.session(old["data"]) as revoked, setup.session(other["data"]) as bystander:
-        pid = first_row(revoked, "CREATE TABLE created (x int); DISCARD ALL; CREATE TABLE after_reset (x int); SELECT pg_backend_pid();")
+        pid = first_row(revoked, "CREATE TABLE created (x int); DISCARD ALL; CREATE TABLE later (x int); SELECT pg_backend_pid();")
         assert first_row(bystander, "SELECT 1;") == "1"
         host.vault.write("sys/leases/revoke", {"lease_id": old["lease_id"], "sync": True})
         wait_until("the session to end", lambda: not setup.server.sql(f"SELECT 1 FROM pg_stat_activity WHERE pid = {int(pid)}"))
         assert "connection to server was lost" in revoked.communicate("SELECT 1;\n")[0]
-        assert first_row(bystander, "DROP TABLE created, after_reset; SELECT 2;") == "2"
+        assert first_row(bystander, "DROP TABLE created, later; SELECT 2;") == "2"
     assert not setup.accepts(old["data"]) and setup.accepts(other["data"])
 
 
