@@ -13,8 +13,10 @@ from pathlib import Path
 import pymysql
 import yaml
 
+import plain_shell
 from box import INSTALL, TOP, Box, derive_image, run, wait_until
-from manual import replace_all
+from daemons import bin_dir
+from manual import blocks_in, replace_all, section_of
 from programs import bao_program
 from servers import free_port
 
@@ -24,6 +26,11 @@ CONFIG = "/etc/leasekeeper/agent.hcl"
 SECRET_ID = "/etc/credstore.encrypted/leasekeeper.secret-id"
 # Records each program's arguments and environment, and all that is written, with the path of the file.
 STRACE = "strace -f -qq -y -v -s 4000000 -e trace=execve,write,writev,pwrite64 -e signal=none -o"
+# Like a new cloud image, a host has no package lists, and lacks a dependency of the agent. Its only source is a local directory.
+EMPTY_APT_LISTS = """mkdir /srv/apt; cd /srv/apt; apt-get download -qq libjansson4; mv *.deb jansson.deb; dpkg --purge libjansson4
+{ dpkg-deb -f jansson.deb; echo 'Filename: ./jansson.deb'; stat -c 'Size: %s' jansson.deb
+  echo "SHA256: $(sha256sum <jansson.deb | cut -c -64)"; } >Packages
+rm -rf /etc/apt/sources.list.d/* /var/lib/apt/lists/*; echo 'deb [trusted=yes] copy:/srv/apt ./' >/etc/apt/sources.list"""
 APPLICATION = """import http.server, os, pymysql
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -54,7 +61,7 @@ def host_image(image):
     """The boxes share this machine's network, so sshd must never listen. Each connection starts its own with docker exec."""
     return derive_image(image, "mkdir -p /etc/ssh; touch /etc/ssh/sshd_not_to_be_run; apt-get update -qq; "
                                f"{INSTALL} openssh-server sudo strace python3-apt python3-pymysql; "
-                               "systemctl mask ssh.service ssh.socket")
+                               f"systemctl mask ssh.service ssh.socket; {EMPTY_APT_LISTS}")
 
 
 class Host(Box):
@@ -67,7 +74,7 @@ class Host(Box):
     def prepare(self):
         """Create what a site has before it installs the agent: an account for Ansible, and the program."""
         self.wait_up()
-        self.sh("useradd --system --user-group myapp && useradd -m -p '*' deploy && mkdir -p /run/sshd")
+        self.sh("useradd --system --user-group myapp && useradd -m -p '*' deploy")
         self.put("/etc/ssh/deploy.keys", self.key.with_suffix(".pub").read_text())
         self.put("/etc/sudoers.d/deploy", "deploy ALL=(ALL) NOPASSWD: ALL\nDefaults !fqdn\n", "0440")
         self.put("/srv/app.py", APPLICATION)
@@ -77,6 +84,7 @@ class Host(Box):
     def connect(self, wrapper=""):
         """Open the SSH connection that Ansible shares."""
         self.disconnect()
+        self.sh("mkdir -p /run/sshd")
         sshd = f"docker exec -i {self.name} {wrapper} /usr/sbin/sshd -i -o UsePAM=no -o AuthorizedKeysFile=/etc/ssh/deploy.keys"
         self._master = subprocess.Popen(
             ["ssh", "-F", "none", "-M", "-N", "-S", self.control, "-i", self.key, "-o", f"ProxyCommand={sshd}", "-o", "BatchMode=yes",
@@ -89,6 +97,16 @@ class Host(Box):
             self._master.terminate()
             self._master.wait()
             self._master = None
+
+    def reboot(self):
+        self.disconnect()
+        super().reboot()
+        self.wait_up()
+        self.connect()
+
+    def start_program(self):
+        self.sh("systemctl restart myapp")
+        wait_until("the program to respond", self.served_user)
 
     def remove(self):
         self.disconnect()
@@ -139,6 +157,10 @@ class Play:
         """Return a counter of the recap, for each host that the play has reached."""
         return {host: int(n) for host, n in re.findall(rf"^(\w+) +: (?=ok=).*?\b{counter}=(\d+)", self.output, re.M)}
 
+    def advice(self, name):
+        """Return the command that leak.yml has printed for a secret."""
+        return re.search(rf'"NOT DONE for {name}: .*: ({re.escape(bao_program())} .*)"', self.output)[1]
+
     def failed_task(self):
         return re.findall(r"^TASK \[(.*)\]", self.output[:self.output.rindex("\nfatal: ")], re.M)[-1]
 
@@ -185,17 +207,31 @@ class Fleet:
         finally:
             self.edit(name, before)
 
-    def play(self, playbook, *options, wrapper=(), **variables):
-        """Run with Ansible's default settings, and with the Vault token of an administrator."""
-        bao = self.stand.bao
-        environment = {"PATH": os.environ["PATH"], "HOME": str(self.directory), "LC_ALL": "C.UTF-8", "VAULT_ADDR": bao.address,
-                       "VAULT_CACERT": bao.ca_file, "VAULT_TOKEN": self.stand.vault.token,
-                       "ANSIBLE_HOME": str(self.directory / "ansible")}
-        done = subprocess.run([*wrapper, "ansible-playbook", "-i", "inventory.yml", playbook, "-e", json.dumps(variables), *options],
-                              cwd=self.project, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, check=False)
+    def environment(self, server=None):
+        """Return the environment of an administrator who is logged in to the server, and who prefers JSON output."""
+        server = server or self.stand.bao
+        return {"PATH": os.environ["PATH"], "HOME": str(self.directory), "LC_ALL": "C.UTF-8", "VAULT_ADDR": server.address,
+                "VAULT_CACERT": server.ca_file, "VAULT_TOKEN": server.vault().token, "VAULT_FORMAT": "json",
+                "ANSIBLE_HOME": str(self.directory / "ansible")}
+
+    def play(self, playbook, *options, wrapper=(), inventory="inventory.yml", logged_in_to=None, **variables):
+        """Run with Ansible's default settings."""
+        done = subprocess.run([*wrapper, "ansible-playbook", "-i", inventory, playbook, "-e", json.dumps(variables), *options],
+                              cwd=self.project, env=self.environment(logged_in_to), stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         print(done.stdout[-12000:])
         return Play(done.returncode, done.stdout)
+
+    def shell(self, script):
+        """Run commands in the project's directory, as the administrator."""
+        return run(*plain_shell.arguments(script, f'vault() {{ {bao_program()} "$@"; }}'), cwd=self.project, env=self.environment(),
+                   stdin=subprocess.DEVNULL)
+
+    def write_policy(self):
+        """Run the command of DEPLOYMENT.md on the example inventory. It connects to no host."""
+        shutil.copy(self.project / "inventory.yml.example", self.project / "example.yml")
+        block = blocks_in(section_of("docs/DEPLOYMENT.md", "Installing hosts"))[0]
+        self.shell(replace_all(block, {"inventory.yml": "example.yml", "/usr/sbin": bin_dir(), "notes": self.stand.names.policy}))
 
     def install(self, *options, **variables):
         """Run install.yml, which must succeed."""
@@ -213,7 +249,7 @@ class Fleet:
             return False
         return True
 
-    def secret_ids(self):
+    def secret_ids(self, server=None):
         """Return how many secret IDs the role has."""
-        status, text = self.stand.vault.raw("LIST", self.stand.names.secret_id_path)
+        status, text = (server or self.stand.bao).vault().raw("LIST", self.stand.names.secret_id_path)
         return 0 if status == 404 else len(json.loads(text)["data"]["keys"])
