@@ -21,6 +21,7 @@ static void report(struct secret_id_check *c, char *missing_rule)
 static void fail(struct secret_id_check *c, const struct vault_reply *reply, const char *path, const char *capability)
 {
         if (vault_is_policy_denial(reply)) {
+                c->next_usec = clock_boottime_usec() + RETRY_USEC; /* A standby's lag does not cause a denial. */
                 report(c, mem_printf("path \"%s\" { capabilities = [\"%s\"] }", path, capability));
         } else if (reply->status > 0) {
                 log_warn("login: the lookup for verify_secret_id failed with HTTP status %ld; retrying within an hour",

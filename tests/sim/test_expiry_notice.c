@@ -383,7 +383,9 @@ static void denied_lookup_warns_daily_and_is_repeated_by_a_reload(void **state)
         world_at(LOOKUP)->denied_tokens = 1;
         store_secret_id("first", 32 * DAY, 32 * DAY);
         configure(IDLE);
-        world_run_for(2 * DAY + HOUR);
+        world_run_for(HOUR / 2.0);
+        assert_int_equal(world_asked(LOOKUP), 1);
+        world_run_for(2 * DAY + HOUR / 2.0);
         assert_int_equal(notices.count, 3);
         assert_in_range(world_asked(LOOKUP), 49, 51); /* once an hour */
         configure(IDLE);
