@@ -150,6 +150,19 @@ def test_deleted_secret_is_explained_until_it_is_restored(site):
     site.assert_recovers({"out": "[value][value]", "app": "value"})
 
 
+def test_deleted_value_ends_at_a_restart_if_nothing_is_saved(site):
+    kv = site.tag
+    site.mount(kv)
+    site.allow(f"{kv}/*")
+    site.put(kv, "app")
+    site.agent.configure(f'{SOCKET}state_dir = "none"\nsecret "app" {{ path = "{kv}/app"  refresh = "1s"  file "@/app" {{}} }}',
+                         state_dir=False).start()
+    site.root.write(f"{kv}/delete/app", {"versions": [1]})
+    wait_until("the error", lambda: any(site.errors()))
+    (error,) = site.errors()
+    assert error.endswith("; the agent's copy will not survive a restart")
+
+
 def test_live_check_suggests_optional_secret_only_for_a_deleted_secret_of_a_template(site):
     kv = site.tag
     site.mount(kv)
