@@ -197,7 +197,8 @@ char *config_explain_owner(const struct fs_owner *owner)
 }
 
 /* This is only a warning, because the agent may run as another user, or its unit may add the group. */
-void config_check_owner(struct config_reader *r, const char *where, const char *path, uid_t uid, gid_t gid)
+void config_check_owner(struct config_reader *r, const char *where, const char *path, uid_t uid, gid_t gid,
+                        bool in_place)
 {
         cleanup_free char *directory = NULL, *refusal = NULL;
         struct fs_owner owner = {.uid = uid, .gid = gid};
@@ -208,6 +209,8 @@ void config_check_owner(struct config_reader *r, const char *where, const char *
         directory = config_folder_of(path);
         if (fs_stat(directory, FS_FOLLOW, &st) == 0 && (st.st_mode & S_ISGID) && st.st_gid == gid)
                 owner.gid = (gid_t)-1; /* A new file gets that group from its directory. */
+        if (in_place && fs_stat(path, FS_FOLLOW, &st) == 0 && st.st_gid == gid)
+                owner.gid = (gid_t)-1; /* A file that is overwritten keeps its group. */
         refusal = config_explain_owner(&owner);
         if (!refusal || fs_is_null(path))
                 return;

@@ -237,7 +237,7 @@ static void read_output(struct config_reader *r, const char *label, const struct
         check_decode(r, body, title, &o, &s->spec);
         if (config_check_path(r, o.where, word, o.path) && r->depth == CONFIG_FULL) {
                 check_memory(r, body, title, &o);
-                config_check_owner(r, o.where, o.path, o.uid, o.gid);
+                config_check_owner(r, o.where, o.path, o.uid, o.gid, o.in_place);
         }
         config_claim(r, is_directory ? CLAIM_FOLDER : CLAIM_FILE, o.path, word, o.where);
         s->outputs = mem_resize(s->outputs, s->outputs_len + 1, sizeof(*s->outputs));

@@ -56,6 +56,11 @@ def test_check_as_the_agents_user_warns_of_an_owner_that_it_cannot_set(scratch, 
     assert warnings(user, with_cap_chown(agent.prefix)) == []
     assert warnings(group, prefix=[]) == []
     assert warnings(group, flag="-check=syntax") == []
+    if output != "directory":  # A file that is overwritten keeps its group.
+        assert warnings(f"{group}  in_place = true")
+        (directory / "out").touch()
+        os.chown(directory / "out", agent.uid, 4242)
+        assert warnings(group) and warnings(f"{group}  in_place = true") == []
     os.chown(directory, agent.uid, 4242)
     directory.chmod(0o2755)  # New files get the directory's group.
     assert warnings(group) == []
