@@ -18,15 +18,16 @@
 #define PAUSE_MIN_USEC (100 * USEC_PER_MSEC)
 #define PAUSE_MAX_USEC (2 * USEC_PER_SEC) /* A poll can also be slow because the agent is starting. */
 
-#define LOOKUP_SLACK_USEC USEC_PER_SEC /* The last poll begins at the deadline, and must still look up its paths. */
+#define LOOKUP_SLACK_USEC                                                                                              \
+        USEC_PER_SEC /* The last status arrives after the deadline, and its paths must still be looked up. */
 
 struct wait { /* Each JSON object is a set of its keys. */
         const char *socket;
         char *const *names;
         bool is_strict;
-        json_t *found;    /* the names that have selected a secret */
-        json_t *selected; /* the secrets that count; NULL: all */
-        uint64_t lookup_deadline_usec;
+        json_t *found;                 /* the names that have selected a secret */
+        json_t *selected;              /* the secrets that count; NULL: all */
+        uint64_t lookup_deadline_usec; /* UINT64_MAX: every poll looks up all paths. */
         bool is_retiring; /* Every change has been in use, so only the older versions of `selected` remain. */
 };
 
@@ -52,6 +53,13 @@ static bool select_by_path(struct wait *w, const char *name)
         return body != NULL;
 }
 
+static uint64_t lookups_end_usec(const struct wait *w)
+{
+        uint64_t earliest_usec = clock_monotonic_usec() + LOOKUP_SLACK_USEC;
+
+        return w->lookup_deadline_usec > earliest_usec ? w->lookup_deadline_usec : earliest_usec;
+}
+
 /*
  * Each poll repeats this, because a template can move to other secrets. It adds a line to `left` for each name that has never
  * selected any. Return: the number of names for which there was no time.
@@ -60,6 +68,7 @@ static size_t select_secrets(struct wait *w, const json_t *status, json_t *left)
 {
         cleanup_json json_t *known = json_object();
         bool is_finished = json_array_size(json_object_get(status, "unfinished")) == 0;
+        uint64_t end_usec = lookups_end_usec(w);
         size_t skipped = 0;
 
         add_names(known, json_object_get(status, "secrets"));
@@ -75,7 +84,7 @@ static size_t select_secrets(struct wait *w, const json_t *status, json_t *left)
                 /* If nothing is unfinished, it matters only that the name exists. */
                 if (!may_be_path || (is_finished && json_object_get(w->found, *name)))
                         continue;
-                if (clock_monotonic_usec() >= w->lookup_deadline_usec) {
+                if (clock_monotonic_usec() >= end_usec) {
                         skipped++;
                 } else if (select_by_path(w, *name)) {
                         json_object_set_new_nocheck(w->found, *name, json_true());
@@ -199,9 +208,8 @@ static int poll_status(struct wait *w, uint64_t limit_usec, const char *timeout)
         cleanup_json json_t *shown = json_object();
         uint64_t start = clock_monotonic_usec();
         uint64_t deadline = limit_usec < UINT64_MAX - start ? start + limit_usec : UINT64_MAX;
-        bool is_unlimited = limit_usec == 0 || deadline > UINT64_MAX - LOOKUP_SLACK_USEC; /* 0 means one whole check. */
 
-        w->lookup_deadline_usec = is_unlimited ? UINT64_MAX : deadline + LOOKUP_SLACK_USEC;
+        w->lookup_deadline_usec = limit_usec == 0 ? UINT64_MAX : deadline; /* 0 means one whole check. */
         for (;;) {
                 uint64_t began = clock_monotonic_usec();
                 cleanup_json json_t *left = json_object();

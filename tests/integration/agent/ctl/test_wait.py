@@ -309,6 +309,8 @@ def test_slow_lookups_of_paths_end_with_the_timeout(scene):
             request = self.request.recv(65536)
             if b"/explain/" in request:
                 time.sleep(0.7)
+            elif is_stalled:
+                time.sleep(2.5)
             with socket.socket(socket.AF_UNIX) as upstream:
                 upstream.connect(agent.socket)
                 upstream.sendall(request)
@@ -318,18 +320,20 @@ def test_slow_lookups_of_paths_end_with_the_timeout(scene):
     paths = [f"kv/s{i}" for i in range(100)]
     scene.model.kv |= {path: {"key": "first"} for path in paths}
     agent = scene.start(*(secret(path.removeprefix("kv/"), path) for path in paths))
-    slow = agent.socket + "2"
+    slow, is_stalled = agent.socket + "2", False
     assert in_pipe(agent.socket, "wait", "-timeout", "50s", *paths).returncode == 0
     with socketserver.UnixStreamServer(slow, SlowRelay) as relay:
         threading.Thread(target=relay.serve_forever).start()
         try:
             late = in_pipe(slow, "wait", "-timeout", "1s", *paths)  # All lookups would outlast the 60 s of in_pipe().
             once = in_pipe(slow, "wait", "-timeout", "0", *paths[:3])
+            is_stalled = True  # The status arrives well after the deadline.
+            stalled = in_pipe(slow, "wait", "-timeout", "1s", paths[0])
         finally:
             relay.shutdown()
     assert late.returncode == 1 and late.stderr.startswith("leasekeeper: unfinished after 1s:\n")
     assert "of the names were not looked up in time" in late.stderr and "no such secret" not in late.stderr
-    assert (once.returncode, once.stderr) == (0, "")
+    assert (once.returncode, once.stderr) == (stalled.returncode, stalled.stderr) == (0, "")
 
 
 def test_only_a_library_with_a_lease_gets_the_hint_about_pools(site):
