@@ -16,6 +16,7 @@ import urllib.request
 import pytest
 import yaml
 
+import plain_shell
 from box import TOP, install_on_host, once, run, wait_until
 from daemons import App
 from release import STACK, base_image
@@ -121,7 +122,7 @@ class Stack:
         if not self.has_compose_two:
             command = command.replace("docker compose ", "docker-compose ")
         env = {k: v for k, v in self.env.items() if k not in ("MAKEFLAGS", "MAKELEVEL", "MFLAGS")}
-        return {"args": ["bash", "-e", "-o", "pipefail", "-c", command], "cwd": TOP, "stderr": subprocess.STDOUT,
+        return {"args": plain_shell.arguments(command), "cwd": TOP, "stderr": subprocess.STDOUT,
                 "stdin": subprocess.DEVNULL, "env": env}
 
     def shell(self, command):

@@ -22,6 +22,7 @@ from unittest import mock
 
 import yaml
 
+import plain_shell
 from box import run, wait_until
 from compose_stack import SQL, Stack, read_page
 from own_engine import own_engine
@@ -44,7 +45,8 @@ def settings(heading, page=PAGE):
     return yaml.safe_load(blocks(heading, page)[0])
 
 
-SET_UP, START, TRIAL, WAIT = blocks("Creating the project")
+SET_UP, START, ROTATE_AND_WAIT = blocks("Creating the project")
+TRIAL = ROTATE_AND_WAIT.partition(" &&\n")[0]  # for tests that watch the application during the rotation
 (UPGRADE,) = blocks("Restarts and upgrades")
 
 
@@ -81,7 +83,7 @@ class Servers:
         self.type(*blocks("The database role"))
 
     def type(self, command):
-        return run("bash", "-ec", ADMIN_COMMANDS + command, stdin=subprocess.DEVNULL,
+        return run(*plain_shell.arguments(command, ADMIN_COMMANDS), stdin=subprocess.DEVNULL,
                    env={**os.environ, "VAULT_TOKEN": self.token, "DB_HOST": "db", "DB_PORT": "3306"})
 
     def logins(self):
@@ -124,12 +126,14 @@ class Project(Stack):
         self.servers, self.engine, self.directory = servers, servers.engine, home / self.application / "myapp"
 
     def type(self, command):
-        return self.shell(f"umask 077; cd {self.directory}; {ADMIN_COMMANDS}{command}")
+        return self.shell(f"umask 077; cd {self.directory} || exit; {ADMIN_COMMANDS}{command}")
+
+    def set_up_commands(self):
+        commands = SET_UP.replace("~", str(self.directory.parent)).replace("my-image", application_image(self.application))
+        return plain_shell.commands_of(commands)
 
     def create(self):
-        commands = SET_UP.replace("~", str(self.directory.parent)).replace("my-image", application_image(self.application))
-        make, cd = commands.splitlines()[:2]
-        assert cd == f"cd {self.directory}"
+        make, _, _ = self.set_up_commands()
         self.shell("umask 077; " + make)
         built = self.shell(f"docker images --format '{{{{.Repository}}}}' --filter 'reference=*/*/*:{TAG}'")
         assert built.split() == ["localhost/leasekeeper/agent"]
@@ -142,9 +146,10 @@ class Project(Stack):
         (self.directory / "compose.override.yaml").write_text("networks: {default: {name: servers, external: true}}\n")
 
     def authorize(self):
-        for command in SET_UP.splitlines()[2:]:
-            if not ("# unless it is enabled" in command and "approle/" in self.type("vault auth list")):
-                self.type(command)
+        _, enable, authorize = self.set_up_commands()
+        if "approle/" not in self.type("vault auth list"):
+            self.type(enable)
+        self.type(authorize)
 
     def edit(self, service, changes):
         file = self.directory / "compose.yaml"

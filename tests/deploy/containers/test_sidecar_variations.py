@@ -14,9 +14,9 @@ from manual import code_of
 from releases import unpack
 from servers import Failed
 from sidecar_project import (
+    ROTATE_AND_WAIT,
     START,
     TRIAL,
-    WAIT,
     UPGRADE,
     Exporter,
     Gunicorn,
@@ -75,7 +75,7 @@ def gunicorn(create):
 def check_trial_rotation(project):
     wait_until("the application", project.works, 600)
     old = project.user()
-    project.type(TRIAL + WAIT)
+    project.type(ROTATE_AND_WAIT)
     assert old not in sql("SELECT User FROM mysql.user")
     wait_until("the application to return", project.works, 600)
     assert old not in sql("SHOW PROCESSLIST")
@@ -175,7 +175,7 @@ def test_a_static_role_keeps_its_trigger(create):
     project.type(rotation)
     wait_for_restarts(1)
     project.type(role.splitlines()[-1].replace("24h", "20s"))
-    project.type(rotation.splitlines()[-1])  # The agent reads the new period.
+    project.type(TRIAL)  # The agent reads the new period.
     with project.traffic() as posts:
         for count in range(2, 7):
             wait_for_restarts(count)
