@@ -223,11 +223,16 @@ class Hosts:
         self.stack.close()
 
 
+def in_its_tier(name):
+    """Leave the second site to the nightly suites, because it would add minutes to CI. A pytest.param() keeps its own marks."""
+    return pytest.param(name, marks=pytest.mark.nightly) if isinstance(name, str) and name != "tutorial" else name
+
+
 def on_sites(*names):
-    return pytest.mark.parametrize("site", names, indirect=True, scope="module")
+    return pytest.mark.parametrize("site", list(map(in_its_tier, names)), indirect=True, scope="module")
 
 
-@pytest.fixture(scope="module", params=["tutorial", "second"])
+@pytest.fixture(scope="module", params=["tutorial", in_its_tier("second")])
 def site(request):
     """The site's name. Its scope makes pytest run the tests site by site."""
     return request.param
