@@ -1,6 +1,8 @@
 """The answers of docs/MYSQL.md, as printed, on both sites."""
 
+import pathlib
 import re
+import shutil
 import time
 
 import pymysql
@@ -114,6 +116,24 @@ def test_objects_of_a_migration_survive_rotations(host, follow, bystanders):
     host.config.write_text(re.sub(r'secret "migrate".*\n', "", host.config.read_text()))
     host.reload()
     host.vault.call("DELETE", f"{host.database_mount}/static-roles/migrate")
+
+
+@pytest.mark.mysql
+@on_sites("tutorial")
+def test_dumps_for_a_repair_change_every_definer_and_keep_the_rows(host):
+    answer, creator = section_of(PAGE, "repair views"), "v-former-user"
+    host.database.sql(f"CREATE USER '{creator}' IDENTIFIED BY 'x', heir; GRANT ALL ON notes.* TO '{creator}', heir")
+    host.sh(f"DB_USER={creator} DB_PASSWORD=x {MYSQL} <<'SQL'{OBJECTS}INSERT INTO notes (text) VALUES ('kept');\nSQL")
+    program = pathlib.Path(shutil.which(host.database.client_program)).with_name("mysqldump")
+    options = code_in(answer, "--set-gtid") if host.database.kind == "mysql" else ""
+    dumps = [code_in(answer, f"mysqldump --no-data {rest}").replace("mysqldump", f"{program} {options}").replace("VIEW...", "tidied")
+             for rest in ("--no-create-info", "notes")]
+
+    host.sh(f"{{ {'; '.join(dumps)}; }} | sed s/{creator}/heir/ >repair.sql && {code_in(answer, 'mysql --comments')} <repair.sql")
+    assert definers(host) == {"heir"}
+    host.database.sql(f"DROP USER '{creator}'")
+    assert_trigger_works(host)
+    assert host.query("SELECT COUNT(*) FROM notes WHERE text = 'kept'").stdout == "1\n"
 
 
 @pytest.mark.mysql
