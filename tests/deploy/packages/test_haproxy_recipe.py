@@ -7,7 +7,7 @@ import pytest
 
 from box import INSTALL, derive_image, wait_until
 from load import Handshakes
-from manual import code_of
+from manual import code_in, code_of, section_of
 from recipes import section
 from servers import free_port
 
@@ -66,13 +66,15 @@ def test_a_bad_configuration_never_replaces_the_good_one(own_box, debs):
             bind 127.0.0.1:{port}
             http-request return status {{{{ (secret "{path}").Data.status }}}} if {{ path_reg ^/$ }}\n""")
     box.put("/etc/leasekeeper/agent.hcl", d.agent_config().partition('secret "db"')[0] + template, "0640", "root:leasekeeper")
+    box.sh("systemctl start haproxy")  # with its old configuration, as after Debian's installation
     box.put("/etc/default/haproxy", code_of("docs/RECIPES.md", "CONFIG=") + "\n")
     box.drop_in("haproxy.service", f"[Unit]\n{code_of('docs/RECIPES.md', 'After=')}\n")
     box.drop_in("leasekeeperd.service", f"[Service]\n{code_of('docs/RECIPES.md', 'MemoryDenyWriteExecute=')}\n")  # for path_reg
     box.sh("sed s/nginx/haproxy/ /usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules >/etc/polkit-1/rules.d/hooks.rules")
     d.vault.write(path, {"status": "200"})
-    box.sh("systemctl enable leasekeeperd haproxy")
-    box.reboot()
+    box.sh("systemctl enable leasekeeperd haproxy && systemctl start leasekeeperd")
+    wait_until("the tested file", lambda: box.try_sh("test -e /run/leasekeeper/out/haproxy.cfg").returncode == 0)
+    box.sh(code_in(section_of("docs/RECIPES.md", "Testing a file"), "systemctl daemon-reload"))
 
     def status():
         client = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
@@ -80,7 +82,9 @@ def test_a_bad_configuration_never_replaces_the_good_one(own_box, debs):
             client.request("GET", "/")
             return client.getresponse().status
 
-    wait_until("HAProxy to serve", lambda: status() == 200)
+    wait_until("HAProxy to serve the new file", lambda: status() == 200)
+    box.reboot()
+    wait_until("HAProxy to serve after a reboot", lambda: status() == 200)
     box.sh("leasekeeper wait")
 
     d.vault.write(path, {"status": "mistyped"})
