@@ -116,10 +116,7 @@ def test_old_site_switches_to_the_group_under_a_running_program(old_site, debs, 
     box.install([debs.agent])
     before, pid = access(box), box.pid("leasekeeperd")
 
-    paste(code_in(text, "usermod").replace("USER", "myapp"))
-    paste("systemctl restart myapp")
-
-    # A slip in the editor must not stop the agent.
+    # Steps 1 and 2 are forgotten at first. A slip in the editor must not stop the agent.
     box.sh(f"sed -i 's/socket_group = \"myapp\"/socket_group/' {CONFIG}")
     assert paste.attempt(switch).returncode != 0
     assert (access(box), box.pid("leasekeeperd")) == (before, pid)
@@ -131,6 +128,10 @@ def test_old_site_switches_to_the_group_under_a_running_program(old_site, debs, 
     assert paste(switch).endswith("\nmyapp\n")
     assert "override.conf" in paste(code_in(text, "systemctl cat"))
     box.sh(f"sed -i /SocketGroup=/d {DROP_INS}/override.conf")
+    forgotten = paste.attempt(switch.replace("leasekeeper wait", "leasekeeper wait -timeout 15s"))
+    assert forgotten.returncode != 0 and "has not reconnected" in forgotten.stderr
+    paste(code_in(text, "usermod").replace("USER", "myapp"))
+    paste("systemctl restart myapp")
     assert paste(switch).endswith(f"\n{GROUP}\n")
 
     assert access(box) == {**before, SOCKET: (f"leasekeeper {GROUP} 660", ["myapp"])}
