@@ -114,8 +114,9 @@ def test_switch_and_way_back(own_box, debs, sandbox, unit):
     host.expect_no_change_from(host.write_drop_in)  # A new shell lacks the variables.
     if host.has_approle:
         host.expect_no_change_from(host.prelude + host.switch)
-    assert own_box.stand.names.creds_path in host.paste(host.switch)
+    assert "switch.conf" in host.paste(host.switch)
     host.expect_new_credentials_from("leasekeeperd")
+    assert own_box.stand.names.creds_path in host.paste("leasekeeper status")
     assert host.exists(host.users[0])  # Vault Agent's user is left to expire.
     assert "timed out" not in box.messages(f"-u {unit}")
     (tokens,) = box.sh("find /run /dev/shm -name tokens.json").split()
