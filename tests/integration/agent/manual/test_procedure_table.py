@@ -1,4 +1,4 @@
-"""tests/data/procedures.txt lists every block of the manual that revokes, deletes or replaces something, with the test that runs it."""
+"""tests/data/procedures.txt lists every block of the manual that revokes, deletes or replaces something, with its test."""
 
 import ast
 import collections
