@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from box import TOP, wait_until
 from manual import replace_all
-from plain_shell import command_line, failures
+from plain_shell import command_line
 from stand import provision
 
 UNIT = """[Service]
@@ -83,7 +83,7 @@ class Host:
         def state():
             return self.box.pid(self.unit), self.box.try_sh(f"cat {self.drop_in}; find /run -name tokens.json").stdout
         before, done = state(), self.box.try_sh(self.command(script, "refused"))
-        assert failures(done.stderr) and state() == before, done
+        assert done.returncode != 0 and state() == before, done
 
     def exists(self, user):
         return bool(self.deployment.stand.mariadb.sql(f"SELECT 1 FROM mysql.user WHERE User = '{user}'"))
