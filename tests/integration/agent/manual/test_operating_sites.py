@@ -255,8 +255,8 @@ def test_only_this_hosts_secret_id_is_destroyed(host, follow):
     assert_old_id()  # The agent does not read that file, and the lookup shows it.
     follow(for_systemd(code(task, "# systemd")), assert_old_id)
     assert host.sh(lookup) != accessor
-    host.sh(code(task, "leasekeeper relogin"))
     follow(code(task, "vault write").replace("ACCESSOR", accessor))
+    host.sh(code(task, "leasekeeper relogin"))  # An earlier login could pass with the old ID.
     assert not logs_in(host, old) and logs_in(host, secret_id(host)) and logs_in(host, other_host)
 
 
