@@ -181,6 +181,7 @@ def thaw(version: str, agent: Agent, vault: Any) -> Any:
         for key, ours in (("boot_id", now["boot_id"]), ("address", vault.address), ("directory", str(agent.dir))):
             text = text.replace(world[key], ours)
         text = text.replace(f'"uid":{world["uid"]}', f'"uid":{os.geteuid()}')
+        text = text.replace(f'"ended":["{world["uid"]}/', f'"ended":["{os.geteuid()}/')
         if name.startswith(("secret-", "tokens", "proxy")):
             deltas = (now[clock] - world[clock] for clock in ("boot_usec", "wall_usec"))
             text = json.dumps(shift(json.loads(text), "", *deltas), separators=(",", ":"))
