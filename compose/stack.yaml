@@ -22,7 +22,7 @@ x-hardened: &hardened
 services:
   agent:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${LEASEKEEPER_TAG:-1.3.0}
+    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${LEASEKEEPER_TAG:-1.4.0}
     # The agent must be in the app's group to give it the socket. Swarm has no group_add, so that is the agent's primary group.
     user: "64013:64014"
     networks: [vault]
@@ -40,7 +40,7 @@ services:
 
   app:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-1.3.0}
+    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-1.4.0}
     user: "64014:64014"
     command: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
     # Set NOTES_ALLOWED_HOSTS to the names that clients use, separated by spaces, to stop DNS rebinding. If empty, any name is served.

@@ -4,7 +4,7 @@
 
   <groupId>leasekeeper</groupId>
   <artifactId>leasekeeper-hikari</artifactId>
-  <version>1.3.0</version>
+  <version>1.4.0</version>
   <description>Rotates the credentials of a HikariCP pool with leasekeeperd.</description>
   <licenses>
     <license>
