@@ -13,6 +13,7 @@
   roles: [leasekeeper_settings]
   vars:
     names: "{{ leaked | default('') | split(',') | map('trim') | select | list }}"
+    found: "{{ explained.results | map(attribute='json.secrets', default=[]) | flatten }}"
 
   tasks:
     - name: Require an inventory
@@ -25,7 +26,7 @@
         msg: Name the leaked secrets without spaces, for example with -e leaked=db,tls
       when: names | length == 0 or _raw_params is defined
 
-    # A certificate's serial number changes with the rotation. The next task reports an unknown name (404).
+    # The rotation reports an unknown name (404).
     - name: Look up the secrets
       ansible.builtin.uri:
         unix_socket: /run/leasekeeper/agent.sock
@@ -34,6 +35,15 @@
         use_proxy: false
       loop: "{{ names }}"
       register: explained
+
+    - name: Print the serial numbers before the rotation changes them
+      ansible.builtin.debug:
+        msg: >-
+          The certificate {{ item.name }} has the serial number {{ item.serial_number }}.
+          Keep that number even if this run fails, because the next run sees only the successor.
+      loop: "{{ found | selectattr('serial_number', 'defined') | selectattr('serial_number') }}"
+      loop_control:
+        label: "{{ item.name }}"
 
     # This is `leasekeeper rotate`, but the response distinguishes a failure from a delayed rotation (429), which the agent remembers.
     - name: Rotate the secrets
@@ -73,10 +83,11 @@
             of its fields to new.json, run this command{{ ' without the data/ after the mount' if '/data/' in item.path else '' }},
             and repeat the play: {{ leasekeeper_vault_command }} kv put {{ item.path }} @new.json
           certificate: >-
-            the replaced certificate is still valid, and so are earlier ones, whose serial numbers are in the agent's journal. To revoke it,
-            run: {{ leasekeeper_vault_command }} write {{ item.path | regex_replace('(/issuer/[^/]+)?/(issue|sign)/[^/]+$', '/revoke') }}
+            the replaced certificate is still valid, and so are earlier ones, whose serial numbers are in the agent's journal.
+            If you have repeated this play, the leaked certificate is the one that the first run printed, so revoke that one too.
+            Run: {{ leasekeeper_vault_command }} write {{ item.path | regex_replace('(/issuer/[^/]+)?/(issue|sign)/[^/]+$', '/revoke') }}
             serial_number={{ old_serial or 'SERIAL' }}
           ssh_certificate: Vault cannot revoke an SSH certificate. Add the leaked key to RevokedKeys on your SSH servers.
-      loop: "{{ explained.results | map(attribute='json.secrets', default=[]) | flatten }}"
+      loop: "{{ found }}"
       loop_control:
         label: "{{ item.name }}"
