@@ -150,13 +150,14 @@ def test_deleted_secret_is_explained_until_it_is_restored(site):
     site.assert_recovers({"out": "[value][value]", "app": "value"})
 
 
-def test_deleted_value_ends_at_a_restart_if_nothing_is_saved(site):
+@pytest.mark.parametrize(("setting", "has_state"), [('state_dir = "none"', False), ('on_stop = "revoke"', True)])
+def test_deleted_value_ends_at_a_restart_if_nothing_is_saved(site, setting, has_state):
     kv = site.tag
     site.mount(kv)
     site.allow(f"{kv}/*")
     site.put(kv, "app")
-    site.agent.configure(f'{SOCKET}state_dir = "none"\nsecret "app" {{ path = "{kv}/app"  refresh = "1s"  file "@/app" {{}} }}',
-                         state_dir=False).start()
+    site.agent.configure(f'{SOCKET}{setting}\nsecret "app" {{ path = "{kv}/app"  refresh = "1s"  file "@/app" {{}} }}',
+                         state_dir=has_state).start()
     site.root.write(f"{kv}/delete/app", {"versions": [1]})
     wait_until("the error", lambda: any(site.errors()))
     (error,) = site.errors()
