@@ -20,6 +20,7 @@ frontend web
     bind 127.0.0.1:{port}
     mode http
     timeout client 30s
+    http-request deny if {{ req.hdr(x-key) -m str "{{{{ (secret "{names.kv1_path}").Data.key }}}}" }}
     http-request return status {{{{ (secret "{names.kv1_path}").Data.status }}}} content-type text/plain string {user}
 """
 
@@ -40,7 +41,7 @@ class Site:
             "/run/haproxy.pid": self.pid_file})
 
     def set_status(self, status):
-        self.stand.vault.write(self.stand.names.kv1_path, {"status": status})
+        self.stand.vault.write(self.stand.names.kv1_path, {"status": status, "key": "blocked"})
 
     def launch(self):
         self.process = self.programs.start("HAProxy", [self.haproxy, "-W", "-f", self.good, "-p", self.pid_file], self.agent.uid)
@@ -84,3 +85,24 @@ def test_the_good_file_and_its_user_stay_until_the_fault_is_corrected(programs):
     wait_until("the old user to be dropped", lambda: user not in site.stand.users())
     (new,) = site.stand.users()
     wait_until("the corrected configuration", lambda: site.request() == (202, new))
+
+
+def test_a_lost_field_does_not_replace_the_good_file(programs):
+    """HAProxy would accept "<no value>" between the quotes."""
+    site = Site(programs)
+    site.set_status("200")
+    site.agent.start()
+    wait_until("the tested file", site.good.exists)
+    site.launch()
+    assert site.run("wait").returncode == 0
+    content = site.good.read_text()
+
+    site.stand.vault.write(site.stand.names.kv1_path, {"status": "202"})
+    assert site.run("rotate", "dbinfo").returncode == 0
+    unfinished = site.run("wait", "-timeout", "3s")
+    assert site.good.read_text() == content
+    assert unfinished.returncode == 1 and '"key"' in unfinished.stderr
+
+    site.set_status("202")
+    assert site.run("rotate", "dbinfo").returncode == 0 and site.run("wait").returncode == 0
+    wait_until("the corrected configuration", lambda: (site.request() or [None])[0] == 202)
