@@ -150,18 +150,18 @@ def test_deleted_secret_is_explained_until_it_is_restored(site):
     site.assert_recovers({"out": "[value][value]", "app": "value"})
 
 
-@pytest.mark.parametrize(("setting", "has_state"), [('state_dir = "none"', False), ('on_stop = "revoke"', True)])
-def test_deleted_value_ends_at_a_restart_if_nothing_is_saved(site, setting, has_state):
+@pytest.mark.parametrize(("setting", "verb"), [('state_dir = "none"', "will"), ('on_stop = "revoke"', "will"), ('on_stop = "auto"', "may")])
+def test_deleted_value_ends_at_a_restart_if_nothing_is_saved(site, setting, verb):
     kv = site.tag
     site.mount(kv)
     site.allow(f"{kv}/*")
     site.put(kv, "app")
     site.agent.configure(f'{SOCKET}{setting}\nsecret "app" {{ path = "{kv}/app"  refresh = "1s"  file "@/app" {{}} }}',
-                         state_dir=has_state).start()
+                         state_dir="state_dir" not in setting).start()
     site.root.write(f"{kv}/delete/app", {"versions": [1]})
     wait_until("the error", lambda: any(site.errors()))
     (error,) = site.errors()
-    assert error.endswith("; the agent's copy will not survive a restart")
+    assert error.endswith(f"; the agent's copy {verb} not survive a restart")
 
 
 def test_live_check_suggests_optional_secret_only_for_a_deleted_secret_of_a_template(site):
