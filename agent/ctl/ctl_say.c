@@ -163,8 +163,8 @@ int ctl_unreachable(const char *socket, int err)
                                 socket);
         case -EACCES:
                 return ctl_fail("%s: permission denied; check the socket's mode and that the application is in its "
-                                "group. If that is leasekeeper-clients, an operator can join it too. Otherwise an "
-                                "operator needs sudo, or -socket with a listener for the operators group",
+                                "group. If that group is leasekeeper-clients, an operator can join it too. Otherwise "
+                                "an operator needs sudo, or -socket with a listener for the operators group",
                                 socket);
         case -ETIMEDOUT: return ctl_fail("%s: timed out waiting for the agent", socket);
         case -EPIPE: return ctl_fail("%s: the agent has closed the connection", socket);

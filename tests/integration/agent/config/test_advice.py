@@ -130,7 +130,7 @@ def test_operator_is_sent_to_a_listener_that_gives_no_secret(scene):
                 f'listener "unix" {{ address = "{own_socket}"  socket_group = "{group}" }}\n')
     refused = as_operator(client, "-socket", agent.socket, "status")
     assert refused.returncode == 1 and "needs sudo, or -socket with a listener for the operators group" in refused.stderr
-    assert "If that is leasekeeper-clients, an operator can join it too" in refused.stderr
+    assert "If that group is leasekeeper-clients, an operator can join it too" in refused.stderr
     commands = ("status", "rotate db", "reload", "get db")
     assert [as_operator(client, "-socket", own_socket, *words.split()).returncode for words in commands] == [0, 0, 0, 1]
     assert "Permission denied" in as_operator("cat", f"{agent.out}/db.json").stderr
