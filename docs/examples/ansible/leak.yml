@@ -41,7 +41,7 @@
         msg: >-
           The certificate {{ item.name }} has the serial number {{ item.serial_number }}.
           Keep that number even if this run fails, because the next run sees only the successor.
-      loop: "{{ found | selectattr('serial_number', 'defined') | selectattr('serial_number') }}"
+      loop: "{{ found | selectattr('serial_number', 'defined') | selectattr('serial_number', 'search', ':') }}"
       loop_control:
         label: "{{ item.name }}"
 
@@ -84,8 +84,8 @@
             and repeat the play: {{ leasekeeper_vault_command }} kv put {{ item.path }} @new.json
           certificate: >-
             the replaced certificate is still valid, and so are earlier ones, whose serial numbers are in the agent's journal.
-            If you have repeated this play, the leaked certificate is the one that the first run printed, so revoke that one too.
-            Run: {{ leasekeeper_vault_command }} write {{ item.path | regex_replace('(/issuer/[^/]+)?/(issue|sign)/[^/]+$', '/revoke') }}
+            Run the following command. If you have repeated this play, also run it with the serial number that the first run printed:
+            {{ leasekeeper_vault_command }} write {{ item.path | regex_replace('(/issuer/[^/]+)?/(issue|sign)/[^/]+$', '/revoke') }}
             serial_number={{ old_serial or 'SERIAL' }}
           ssh_certificate: Vault cannot revoke an SSH certificate. Add the leaked key to RevokedKeys on your SSH servers.
       loop: "{{ found }}"
