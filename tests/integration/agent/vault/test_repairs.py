@@ -150,7 +150,8 @@ def test_deleted_secret_is_explained_until_it_is_restored(site):
     site.assert_recovers({"out": "[value][value]", "app": "value"})
 
 
-@pytest.mark.parametrize(("setting", "verb"), [('state_dir = "none"', "will"), ('on_stop = "revoke"', "will"), ('on_stop = "auto"', "may")])
+@pytest.mark.parametrize(("setting", "verb"), [('state_dir = "none"', "will"), ('on_stop = "revoke"', "will"),
+                                               ('on_stop = "auto"', "may")])
 def test_deleted_value_ends_at_a_restart_if_nothing_is_saved(site, setting, verb):
     kv = site.tag
     site.mount(kv)
