@@ -16,7 +16,8 @@ from servers import Process, wait_until
 
 pytestmark = pytest.mark.vault
 
-LONG_ROLE = "billing-api-frontend"
+# The server is shared, so no other test's role may begin with the same eight characters.
+LONG_ROLE = "invoice-api-frontend"
 
 
 def environment(pool):
