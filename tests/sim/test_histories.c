@@ -22,6 +22,8 @@
 #include <cmocka.h>
 
 #include "agent/config/config_flags.h"
+#include "agent/store/store.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 #include "tests/sim/history.h"
 #include "tests/sim/world.h"
@@ -96,6 +98,7 @@ struct output {
         unsigned serial; /* of the last write */
         bool writes_fail;
         bool is_overwritten;
+        unsigned overwrites;
         bool lacks_input;
 };
 
@@ -703,6 +706,7 @@ static void step_damage(void)
         if (overwrites)
                 world_file(file_names[o], "?");
         h.output[o].is_overwritten = overwrites;
+        h.output[o].overwrites += overwrites;
 }
 
 static void step_token(void)
@@ -791,6 +795,25 @@ static unsigned nested_of(const struct output_config *c)
         return c->is_nested ? c->names & -c->names : 0;
 }
 
+/* Repeated overwrites that follow the actions look like a program's own edits, which stay (CONFIGURATION.md, "Repeated changes"). */
+static bool is_left_alone(unsigned o)
+{
+        void *arg;
+        const struct store_control *control = world_control(&arg);
+        cleanup_json json_t *status = NULL;
+        cleanup_free char *warning = mem_printf("/%s is edited after each run", file_names[o]);
+        const json_t *warnings;
+
+        if (!h.output[o].is_overwritten || h.output[o].overwrites < 2)
+                return false;
+        status = control->status(arg);
+        warnings = json_object_get(status, "warnings");
+        for (size_t i = 0; i < json_array_size(warnings); i++)
+                if (strstr(json_string_value(json_array_get(warnings, i)), warning))
+                        return true;
+        return false;
+}
+
 static void check_output(unsigned o)
 {
         const struct output_config *c = &h.loaded.output[o];
@@ -798,6 +821,8 @@ static void check_output(unsigned o)
         const char *text = has_file(&h.loaded, o) ? file.text : h.child_env[o];
         unsigned expected = is_block(o) ? 1U << c->path : c->names | (nested_of(c) ? 1U << PLAIN : 0), found = 0;
 
+        if (is_left_alone(o))
+                return;
         for (unsigned i = 0; i < world.leases; i++)
                 for (unsigned p = 0; p < array_len(paths); p++)
                         found |= contains(text, i) && lives_at(i, p) ? 1U << p : 0;
