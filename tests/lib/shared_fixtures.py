@@ -29,8 +29,9 @@ def pytest_configure_node(node):
 
 def exited_servers(fixtures):
     """Yield a report section for each Vault server that has exited by itself. Its log is deleted with the scratch directory."""
-    for server in {each.bao if isinstance(each, (Pair, Stand)) else each
-                   for each in fixtures if isinstance(each, (servers.OpenBao, Pair, Stand))}:
+    candidates = [each.bao if isinstance(each, (Pair, Stand)) else each for each in fixtures]
+    # In the cluster tests, a stand has only the cluster's address instead of a server.
+    for server in {each for each in candidates if isinstance(each, servers.OpenBao)}:
         if server.process and not server.process.running():
             log = server.process.log_text()
             crash = re.search(r"^(panic|fatal error):.{,6000}", log, re.MULTILINE | re.DOTALL)  # Go's stack dump may be much longer.
