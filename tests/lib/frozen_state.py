@@ -68,6 +68,16 @@ def leave_watch_and_read_pending(agent: Agent, vault: Any) -> UnixConnection:
     return watch
 
 
+def leave_exec_connected(agent: Agent) -> servers.Process:
+    """Start `leasekeeper exec` of the same release, which the agent's stop records as absent. Return that process."""
+    client = Path(agent.program).with_name("leasekeeper")
+    started = agent.dir / "started"
+    process = servers.Process("exec", [client, "exec", "-socket", agent.socket, "-env", "V=db.username", "--",
+                                       "/bin/sh", "-c", f"touch {started}; exec sleep 600"], str(agent.dir / "exec.log"))
+    process.wait_for("the program to start", started.exists)
+    return process
+
+
 def proxied_paths(blocks: str) -> Iterator[str]:
     """Yield a path for each rule of the proxy, and many for a rule that ends in "*"."""
     for rule in re.findall(r'path "(.*?)"', blocks):
@@ -134,6 +144,8 @@ def freeze(program: str, sample: Path, scratch: Any) -> None:
             secrets = {n: agent.ask("GET", f"secrets/{n}?consumer=app").json() for n in ("db", "dbinfo", "tls")}
             if "unread" in blocks:
                 watches.callback(leave_watch_and_read_pending(agent, vault).close)
+            if "`exec`" in blocks:
+                watches.callback(leave_exec_connected(agent).stop)
         finally:
             agent.stop()
         world = {

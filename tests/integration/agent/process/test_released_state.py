@@ -2,6 +2,8 @@
 
 import json
 import os
+import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -152,6 +154,23 @@ def test_saved_watch_reveals_a_program_that_has_lost_access(agent, vault):
     agent.edit('secret "unread"', 'secret "renamed"').start()
     assert agent.ask("GET", "watch?name=unread&consumer=watcher").status == 403
     assert f"unread: {os.geteuid()}/watcher still uses it" in " ".join(agent.ask("GET", "health").json()["reasons"])
+
+
+def test_saved_exec_is_reported_until_its_process_exits(agent, vault):
+    """A sleeping process with the client's name takes the place of the recorded one."""
+    thaw("1.4.0-absent", agent, vault)
+    (agent.dir / "leasekeeper").symlink_to(shutil.which("sleep"))
+    process = servers.Process("exec", [agent.dir / "leasekeeper", "600"], str(agent.dir / "exec.log"))
+    try:
+        ticks = int(Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()[19])
+        journal, start_usec = agent.state / "outputs.jsonl", ticks * 1_000_000 // os.sysconf("SC_CLK_TCK")
+        journal.write_text(re.sub(r'"\d+(/exec-[^"]*)":\[\d+,\d+\]', rf'"{os.geteuid()}\1":[{process.pid},{start_usec}]',
+                                  journal.read_text()))
+        agent.start()
+        assert f"(process {process.pid}) has not reconnected" in json.dumps(agent.status()["unfinished"])
+    finally:
+        process.stop()
+    assert "has not reconnected" not in json.dumps(agent.status()["unfinished"])
 
 
 def test_every_state_file_has_a_format_version(agent, vault):
