@@ -136,10 +136,12 @@ def load_environment_file(path):
 
 
 def test_systemd_reads_values_as_they_are(wall):
-    wall.put("odd", {"plain": PRINTABLE, "lines": LINES, "none": ""})
+    quoted = ' $HOME `id` "a\\nb" #\t'  # This one is written in single quotes.
+    wall.put("odd", {"plain": PRINTABLE, "lines": LINES, "none": "", "quoted": quoted})
     wall.add("odd", f"{wall.mount}/data/odd", ("odd.env", 'format = "env"'))
     wall.agent.start()
-    assert sorted(load_environment_file(wall.path("odd.env"))) == sorted([f"PLAIN={PRINTABLE}", f"LINES={LINES}", "NONE="])
+    assert sorted(load_environment_file(wall.path("odd.env"))) == [f"LINES={LINES}", "NONE=", f"PLAIN={PRINTABLE}", f"QUOTED={quoted}"]
+    assert f"QUOTED='{quoted}'\n" in wall.read("odd.env")
 
 
 class Engine(socketserver.ThreadingUnixStreamServer):

@@ -138,11 +138,21 @@ static void env_refuses_control_characters_and_clashes(void **state)
         assert_refused(&format_env, &none, "{\"a-b\":\"1\",\"a_b\":\"2\"}", "two keys map to the variable A_B");
 }
 
-/* Programs parse these lines themselves. */
-static void env_always_has_double_quotes(void **state)
+/* Node.js and dotenv libraries would keep the backslash of an escape. */
+static void env_uses_single_quotes_instead_of_escapes(void **state)
+{
+        (void)state;
+        assert_built(&format_env, "{\"a\":\"pa$s\",\"b\":\"`\",\"c\":\"\\\"\",\"d\":\"a\\\\b\",\"e\":\"it's\"}",
+                     "A='pa$s'\nB='`'\nC='\"'\nD='a\\b'\nE=\"it's\"\n");
+        assert_read_back(&format_env, &none, "$HOME `id` \"a\\b\"", SOURCED, "");
+}
+
+static void env_escapes_what_single_quotes_cannot_hold(void **state)
 {
         (void)state;
         assert_built(&format_env, "{\"p\":\"pa$s`\\\\\"}", "P=\"pa\\$s\\`\\\\\"\n");
+        assert_built(&format_env, "{\"a\":\"${x}\",\"b\":\"'$\",\"c\":\"a\\\\\\\\b\",\"d\":\"$\\n\"}",
+                     "A=\"\\${x}\"\nB=\"'\\$\"\nC=\"a\\\\\\\\b\"\nD=\"\\$\n\"\n");
 }
 
 static void dotenv_chooses_quotes_that_need_no_escape(void **state)
@@ -384,7 +394,8 @@ int main(void)
                 cmocka_unit_test(env_names_are_upper_case_and_legal),
                 cmocka_unit_test(env_values_survive_the_shell),
                 cmocka_unit_test(env_refuses_control_characters_and_clashes),
-                cmocka_unit_test(env_always_has_double_quotes),
+                cmocka_unit_test(env_uses_single_quotes_instead_of_escapes),
+                cmocka_unit_test(env_escapes_what_single_quotes_cannot_hold),
                 cmocka_unit_test(dotenv_chooses_quotes_that_need_no_escape),
                 cmocka_unit_test(dotenv_refuses_what_its_readers_disagree_about),
                 cmocka_unit_test(dotenv_names_the_kind_of_character_but_not_the_value),
