@@ -23,16 +23,28 @@ static const char *escape_of(char c)
         }
 }
 
+/* MySQL Connector/Python takes the quotes as part of a password, so they are left out where no reader needs them. */
+static bool needs_quotes(const char *option, const char *text)
+{
+        static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+        return strcmp(option, "password") != 0 || !*text || text[strspn(text, plain)] != '\0';
+}
+
 static void add_option(struct secret *out, const char *option, const char *text)
 {
+        const char *quote = needs_quotes(option, text) ? "\"" : "";
+
         (void)secret_append_str(out, option);
-        (void)secret_append_str(out, "=\"");
+        (void)secret_append_str(out, "=");
+        (void)secret_append_str(out, quote);
         for (; *text; text++) {
                 const char *escape = escape_of(*text);
 
                 (void)secret_append(out, escape ? escape : text, escape ? 2 : 1);
         }
-        (void)secret_append_str(out, "\"\n");
+        (void)secret_append_str(out, quote);
+        (void)secret_append_str(out, "\n");
 }
 
 /* Return: 1: it was there; 0: it was not; or an error */

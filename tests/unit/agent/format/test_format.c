@@ -224,13 +224,23 @@ static void option_files_survive_the_client(void **state)
         assert_read_back(&format_my_cnf, &none, "\"'\"", PRINTED, "--password=");
 }
 
+/* MySQL Connector/Python would keep the quotes. */
+static void plain_password_has_no_quotes_in_an_option_file(void **state)
+{
+        (void)state;
+        assert_built(&format_my_cnf, "{\"password\":\"-aZ_09\"}", "[client]\npassword=-aZ_09\n");
+        assert_read_back(&format_my_cnf, &none, "-aZ_09", PRINTED, "--password=");
+        assert_built(&format_my_cnf, "{\"password\":\"a#b\"}", "[client]\npassword=\"a#b\"\n");
+        assert_built(&format_my_cnf, "{\"password\":\"\"}", "[client]\npassword=\"\"\n");
+}
+
 static void option_files_say_where_the_server_is(void **state)
 {
         (void)state;
         assert_built(&format_my_cnf,
                      "{\"port\":3307,\"password\":\"p\",\"username\":\"u\",\"host\":\"h\",\"socket\":\"/s\",\"x\":1}",
-                     "[client]\nuser=\"u\"\npassword=\"p\"\nhost=\"h\"\nport=\"3307\"\nsocket=\"/s\"\n");
-        assert_built(&format_my_cnf, "{\"user\":\"u\",\"password\":\"p\"}", "[client]\nuser=\"u\"\npassword=\"p\"\n");
+                     "[client]\nuser=\"u\"\npassword=p\nhost=\"h\"\nport=\"3307\"\nsocket=\"/s\"\n");
+        assert_built(&format_my_cnf, "{\"user\":\"u\",\"password\":\"p\"}", "[client]\nuser=\"u\"\npassword=p\n");
         assert_refused(&format_my_cnf, &none, "{\"username\":\"u\"}", "no password");
         assert_refused(&format_my_cnf, &none, "{\"password\":\"a\\u0000\"}", "password contains a NUL");
 }
@@ -402,6 +412,7 @@ int main(void)
                 cmocka_unit_test(docker_env_has_no_quotes),
                 cmocka_unit_test(docker_env_refuses_line_ends_by_name),
                 cmocka_unit_test(option_files_survive_the_client),
+                cmocka_unit_test(plain_password_has_no_quotes_in_an_option_file),
                 cmocka_unit_test(option_files_say_where_the_server_is),
                 cmocka_unit_test(raw_is_the_field_alone),
                 cmocka_unit_test(raw_decodes_base64),
