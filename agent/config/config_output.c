@@ -9,8 +9,7 @@
 #include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/secret.h"
-
-#define PASSWORD_FILE_MAX 4096
+#include "common/utf8.h"
 
 static void read_format(struct config_reader *r, const struct hcl_node *value, void *field)
 {
@@ -124,27 +123,24 @@ static void check_memory(struct config_reader *r, const struct hcl_node *body, c
                              title);
 }
 
-static bool is_ascii_line(const char *text)
-{
-        while (*text > 0 && *text != '\r' && *text != '\n')
-                text++;
-        return !(*text & 0x80);
-}
-
-/* A file that cannot be read yet is no fault: what it protects is written once it can. */
+/* A file that cannot be used yet is no error: what it protects is written once it can. */
 static void check_password(struct config_reader *r, const struct hcl_node *at, const char *title, const char *path)
 {
-        cleanup_secret struct secret *text = NULL;
-        int err = secret_read_file(path, PASSWORD_FILE_MAX, &text);
+        cleanup_secret struct secret *password = NULL;
+        cleanup_free char *error = NULL;
+        bool has_mark;
 
-        if (err < 0)
-                config_warn(r, at,
-                            "%s: password_file \"%s\" cannot be read: %s; nothing is written until it is readable",
-                            title, path, strerror(-err));
-        else if (strcspn(secret_bytes(text), "\r\n") == 0)
-                config_warn(r, at, "%s: the first line of password_file \"%s\" is empty; write the password there",
-                            title, path);
-        else if (!is_ascii_line(secret_bytes(text)))
+        if (format_read_password(path, &password, &has_mark, &error) < 0) {
+                config_warn(r, at, "%s: %s; nothing is written until that is corrected", title, error);
+                return;
+        }
+        if (has_mark)
+                config_warn(
+                        r, at,
+                        "%s: password_file \"%s\" begins with a byte order mark, which the agent skips, but another "
+                        "reader may take as part of the password; save it without one",
+                        title, path);
+        if (utf8_chars(secret_bytes(password), secret_len(password)) != secret_len(password))
                 config_warn(r, at,
                             "%s: the password in password_file \"%s\" has non-ASCII characters, which Java rejects; "
                             "use only ASCII",

@@ -5,6 +5,7 @@
 #ifndef AGENT_FORMAT_H
 #define AGENT_FORMAT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/json/json_text.h"
@@ -53,6 +54,11 @@ int format_build(const struct format *f, const struct secret *data, const struct
                  char **ret_error);
 /* Makes the content (new) of a field's file or credential. Return and ret_error: as for build(). */
 int format_value(const char *field, struct json_text value, bool is_base64, struct secret **ret_text, char **ret_error);
+/*
+ * Reads the first line of a password_file, without a byte order mark, into *ret (new). ret_has_mark may be NULL.
+ * Return: 0; -errno, with ret_error (new).
+ */
+int format_read_password(const char *path, struct secret **ret, bool *ret_has_mark, char **ret_error);
 int format_refuse(char **ret_error, char *error); /* for build(): steals error; returns -EINVAL */
 void formatted_add(struct formatted *f, const char *name, struct secret *text); /* copies name, which may be NULL; steals text */
 struct fs_file *formatted_files(const struct formatted *f); /* new: an array of f->len items that borrow from f */

@@ -7,24 +7,39 @@
 #include "agent/pki/pkcs12.h"
 #include "common/mem.h"
 #include "common/secret.h"
+#include "common/text_encoding.h"
+#include "common/utf8.h"
 
 #define PASSWORD_MAX  4096
 #define DEFAULT_ALIAS "leasekeeper"
 
-/* The first line, without its end. */
-static int read_password(const char *path, struct secret **ret, char **ret_error)
+int format_read_password(const char *path, struct secret **ret, bool *ret_has_mark, char **ret_error)
 {
         cleanup_secret struct secret *file = NULL;
         int err = secret_read_file(path, PASSWORD_MAX, &file);
-        size_t len = err < 0 || secret_len(file) == 0 ? 0 : strcspn(secret_bytes(file), "\r\n");
+        size_t mark_len, len;
+        const char *line;
+        bool has_nul;
 
-        if (err < 0)
+        if (err < 0) {
                 *ret_error = mem_printf("reading password_file \"%s\" failed: %s", path, strerror(-err));
-        else if (len == 0)
-                err = format_refuse(ret_error, mem_printf("the first line of password_file \"%s\" is empty", path));
-        else
-                *ret = secret_new_from(secret_bytes(file), len);
-        return err;
+                return err;
+        }
+        mark_len = text_encoding_mark_len(secret_bytes(file), secret_len(file));
+        line = secret_bytes(file) + mark_len;
+        len = strcspn(line, "\r\n");
+        has_nul = line[len] == '\0' && mark_len + len < secret_len(file);
+        if (has_nul || !utf8_is_valid(line, len))
+                return format_refuse(ret_error,
+                                     mem_printf("password_file \"%s\" is not UTF-8 text; save it as UTF-8", path));
+        if (len == 0)
+                return format_refuse(
+                        ret_error,
+                        mem_printf("the first line of password_file \"%s\" is empty; write the password there", path));
+        *ret = secret_new_from(line, len);
+        if (ret_has_mark)
+                *ret_has_mark = mark_len > 0;
+        return 0;
 }
 
 static int build(struct json_text data, const struct format_settings *settings, struct formatted *ret, char **ret_error)
@@ -32,7 +47,7 @@ static int build(struct json_text data, const struct format_settings *settings, 
         cleanup_secret struct secret *password = NULL;
         struct formatted pem = {0};
         struct secret *der = NULL;
-        int err = read_password(settings->password_file, &password, ret_error);
+        int err = format_read_password(settings->password_file, &password, NULL, ret_error);
 
         if (err == 0)
                 err = format_pem.build(data, settings, &pem, ret_error);
@@ -65,7 +80,7 @@ static int build_truststore(struct json_text data, const struct format_settings 
         if (!pem)
                 return format_refuse(ret_error, mem_strdup("not a trust bundle; a truststore can hold nothing else"));
         if (settings->password_file)
-                err = read_password(settings->password_file, &password, ret_error);
+                err = format_read_password(settings->password_file, &password, NULL, ret_error);
         if (err == 0)
                 err = pkcs12_truststore(pem, password, &der, ret_error);
         if (err == 0)

@@ -381,6 +381,41 @@ static void pkcs12_needs_a_password(void **state)
         assert_refused(&format_pkcs12, &settings, "{}", "not a certificate");
 }
 
+static void byte_order_mark_is_not_part_of_the_password(void **state)
+{
+        cleanup_free char *made = say(MAKE_CERTIFICATES);
+        cleanup_secret struct secret *plain = build_pkcs12("p\xc3\xa4ss"),
+                                     *marked = build_pkcs12("\xef\xbb\xbfp\xc3\xa4ss\r\n");
+        cleanup_secret struct secret *commented = build_pkcs12("p\xc3\xa4ss\nOnly the first line counts: \xe4");
+
+        (void)state;
+        assert_non_null(made);
+        assert_true(secret_equal(plain, marked));
+        assert_true(secret_equal(plain, commented));
+}
+
+static void password_file_that_is_not_utf8_is_refused(void **state)
+{
+        static const struct {
+                const char *bytes;
+                size_t len;
+        } cases[] = {{"p\0w\0\n\0", 6}, {"\0p\0w", 4}, {"\xff\xfep\0w\0", 6}, {"\xfe\xff\0p\0w", 6},
+                     {"p\0\0\0", 4},    {"p\0", 2},    {"p\xe4ss\n", 5},      {"\xef\xbb\xbfp\0w", 6}};
+        cleanup_free char *path = mem_printf("%s/password", folder);
+        const struct format_settings settings = {.password_file = path};
+
+        (void)state;
+        for (size_t i = 0; i < array_len(cases); i++) {
+                write_file("password", cases[i].bytes, cases[i].len);
+                assert_refused(&format_pkcs12, &settings, "{}", "is not UTF-8 text; save it as UTF-8");
+                assert_refused(&format_truststore, &settings, "{\"ca_cert\":\"x\"}", "is not UTF-8 text");
+        }
+        write_file("password", "\xef\xbb\xbf", 3);
+        assert_refused(&format_pkcs12, &settings, "{}", "is empty");
+        write_file("password", "", 0);
+        assert_refused(&format_pkcs12, &settings, "{}", "is empty");
+}
+
 static void truststore_holds_the_bundle(void **state)
 {
         cleanup_free char *made = say(MAKE_CERTIFICATES), *pems = say("cat ca.pem cert.pem"), *read = NULL;
@@ -420,6 +455,8 @@ int main(void)
                 cmocka_unit_test(pkcs12_files_open_with_their_password),
                 cmocka_unit_test(a_locked_key_makes_no_pkcs12),
                 cmocka_unit_test(pkcs12_needs_a_password),
+                cmocka_unit_test(byte_order_mark_is_not_part_of_the_password),
+                cmocka_unit_test(password_file_that_is_not_utf8_is_refused),
                 cmocka_unit_test(truststore_holds_the_bundle),
         };
 
