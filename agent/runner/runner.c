@@ -122,6 +122,7 @@ static void on_frame(struct wire_text *frame, void *arg)
         end.exit_code = (int)wire_number(frame);
         end.signo = (int)wire_number(frame);
         end.timed_out = wire_number(frame);
+        end.is_own_output = wire_number(frame);
         end.output = wire_bytes(frame, &end.output_len);
         if (kind == WIRE_ENDED && !frame->damaged && run) /* else it was dropped meanwhile */
                 end_run(run, &end);
@@ -247,6 +248,9 @@ char *runner_end_trouble(const struct runner_end *end)
                 return NULL;
         if (len == 0)
                 return mem_strdup(what);
-        /* Health and status are JSON. The program may use another encoding, and the cut may split a character. */
+        /* A program may quote the secret that it failed on, and operators who may not read that secret see health. */
+        if (!end->is_own_output)
+                return mem_printf("%s; the log has its output", what);
+        /* Health and status are JSON. A path may use another encoding, and the cut may split a character. */
         return utf8_repair(mem_printf("%s: %.*s", what, (int)(len < 200 ? len : 200), line));
 }

@@ -54,6 +54,7 @@ struct runner_end {
         bool timed_out;
         const char *output; /* ends in a NUL, and may hold others; borrowed */
         size_t output_len;
+        bool is_own_output; /* The agent's own code wrote it, so unlike a program's output it cannot quote a secret. */
 };
 
 typedef void (*runner_fn)(const struct runner_end *end, void *arg);
@@ -72,7 +73,7 @@ struct runner_run *runner_run(struct runner *r, const struct runner_command *com
 void runner_signal(struct runner_run *run, int signo); /* to the program itself; of a shell's text, and SIGKILL, to its group */
 void runner_drop(struct runner_run *run);              /* nobody waits for it any more: it is ended, on_end is not called. Takes NULL */
 
-/* new: "exit code 3: OUTPUT'S LAST LINE", for logs and health; NULL: it ended with exit code 0. */
+/* Return: new: why it failed, for logs and health, which never quotes a program's output; NULL if its exit code is 0. */
 char *runner_end_trouble(const struct runner_end *end);
 
 #endif

@@ -36,10 +36,11 @@ struct program {
         struct loop_timer *timer; /* its timeout, then SIGKILL */
         bool is_text;             /* a shell's: what it runs is meant, too */
         bool is_stopping, timed_out;
-        int output_fd;
+        int output_fd, failure_fd;
         struct loop_watch *watch; /* NULL: nobody writes any more */
         char output[RUNNER_OUTPUT_MAX];
         size_t output_len;
+        bool is_own_output;
 };
 
 static void tell_end(struct helper *h, uint64_t id, int error, int status, const struct program *p)
@@ -53,6 +54,7 @@ static void tell_end(struct helper *h, uint64_t id, int error, int status, const
         (void)wire_put_number(frame, WIFEXITED(status) ? (uint64_t)WEXITSTATUS(status) : 0);
         (void)wire_put_number(frame, WIFSIGNALED(status) ? (uint64_t)WTERMSIG(status) : 0);
         (void)wire_put_number(frame, p && p->timed_out);
+        (void)wire_put_number(frame, p && p->is_own_output);
         (void)wire_put_bytes(frame, p ? p->output : "", p ? p->output_len : 0);
         wire_send(h->wire, frame);
 }
@@ -87,6 +89,18 @@ static bool read_output(struct program *p)
                 secret_wipe(chunk, (size_t)n);
         }
         return true;
+}
+
+/* A process that could not execute its program has written nothing but the reason. */
+static void read_start_failure(struct program *p)
+{
+        ssize_t n = read(p->failure_fd, p->output, sizeof(p->output));
+
+        close(p->failure_fd);
+        if (n <= 0)
+                return;
+        p->output_len = (size_t)n;
+        p->is_own_output = true;
 }
 
 /* --- life of one program --- */
@@ -169,6 +183,7 @@ static void end_program(struct program *p, int status)
         loop_timer_cancel(p->timer);
         if (p->watch && !read_output(p))
                 close_output(p);
+        read_start_failure(p);
         tell_end(h, p->id, 0, status, p);
         if (!p->watch) /* else what stays in the background may go on writing */
                 program_free(p);
@@ -204,7 +219,7 @@ static void on_child(void *arg)
 static void start(struct helper *h, uint64_t id, const struct runner_command *command)
 {
         struct program *p = mem_new(sizeof(*p));
-        int err = program_start(command, &p->pid, &p->output_fd);
+        int err = program_start(command, &p->pid, &p->output_fd, &p->failure_fd);
 
         if (err < 0) {
                 tell_end(h, id, err, 0, NULL);
@@ -214,6 +229,7 @@ static void start(struct helper *h, uint64_t id, const struct runner_command *co
         p->helper = h;
         p->id = id;
         p->is_text = command->shell != NULL;
+        p->is_own_output = !command->argv && !command->shell;
         p->next = h->programs;
         h->programs = p;
         p->timer = loop_timer_new(h->loop, on_timer, p);

@@ -196,7 +196,7 @@ def test_exit_after_auth_waits_for_hooks(stand):
         ended, said = run_leasekeeperd(agent, "-exit-after-auth", seconds=40)
         assert ended == code, said
         assert lines(log) == ["done"]
-    assert "exit code 3: the reason" in said
+    assert "exit code 3; the log has its output" in said and "output: the reason" in said
 
 
 # The boundary

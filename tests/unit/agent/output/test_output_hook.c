@@ -339,7 +339,7 @@ static void a_failing_hook_is_tried_again_and_keeps_the_version_before(void **st
         assert_true(is_held(w, 2)); /* by the other hook's program */
         reasons = health_reasons(&h);
         assert_int_equal(json_array_size(reasons), 1);
-        assert_non_null(strstr(json_string_value(json_array_get(reasons, 0)), "exit code 4: the reason"));
+        assert_non_null(strstr(json_string_value(json_array_get(reasons, 0)), "exit code 4; the log has its output"));
         assert_up(w, "leasekeeper_hook_up{name=\"db\",kind=\"on_change\",index=\"0\"} 1");
         assert_up(w, "leasekeeper_hook_up{name=\"db\",kind=\"on_change\",index=\"1\"} 0");
 

@@ -242,7 +242,8 @@ static void how_it_ended_is_told(void **state)
                 const char *trouble;
         } cases[] = {
                 {"exit 3", 3, 0, "exit code 3"},
-                {"echo first; echo 'the reason' >&2; exit 1", 1, 0, "exit code 1: the reason"},
+                {"echo first; echo 'the reason' >&2; exit 1", 1, 0, "exit code 1; the log has its output"},
+                {"echo 'sh: No such file or directory'; exit 127", 127, 0, "exit code 127; the log has its output"},
                 {"kill -KILL $$", 0, SIGKILL, "killed by signal 9"},
         };
         const char *const missing[] = {"no-such-program", NULL}, *const folder[] = {"/", NULL};
@@ -264,6 +265,25 @@ static void how_it_ended_is_told(void **state)
         assert_int_equal(e.end.exit_code, 126);
 }
 
+/* A template's command shares the agent's output. */
+static void failure_to_start_keeps_its_reason(void **state)
+{
+        struct world *w = *state;
+        cleanup_free char *link = mem_printf("%s/loop", w->folder);
+        cleanup_free char *expected = mem_printf("exit code 126: %s: %s", link, strerror(ELOOP));
+        const char *const argv[] = {link, NULL};
+
+        assert_int_equal(symlink("loop", link), 0);
+        for (int shares_output = 0; shares_output <= 1; shares_output++) {
+                cleanup_free char *trouble = NULL;
+                struct ended e;
+
+                run(w, &(struct runner_command){.argv = argv, .shares_output = shares_output}, &e);
+                trouble = runner_end_trouble(&e.end);
+                assert_string_equal(trouble, expected);
+        }
+}
+
 static void each_way_to_fail_has_its_words(void **state)
 {
         static const struct {
@@ -274,9 +294,11 @@ static void each_way_to_fail_has_its_words(void **state)
                 {{.error = -EPIPE}, "it could not be started: the helper that runs programs is gone"},
                 {{.error = -EAGAIN}, "it could not be started: Resource temporarily unavailable"},
                 {{.timed_out = true, .signo = SIGKILL, .output = ""}, "timed out"},
-                {{.exit_code = 2, .output = "usage\nno file \n\n", .output_len = 16}, "exit code 2: no file"},
+                {{.exit_code = 2, .output = "usage\nno file \n\n", .output_len = 16, .is_own_output = true},
+                 "exit code 2: no file"},
                 {{.exit_code = 2, .output = "\n \n", .output_len = 3}, "exit code 2"},
-                {{.exit_code = 2, .output = "gr\xf6n \xc3\xa9\xc3", .output_len = 8}, "exit code 2: gr?n \xc3\xa9?"},
+                {{.exit_code = 2, .output = "gr\xf6n \xc3\xa9\xc3", .output_len = 8, .is_own_output = true},
+                 "exit code 2: gr?n \xc3\xa9?"},
         };
 
         for (size_t i = 0; i < array_len(cases); i++) {
@@ -645,6 +667,7 @@ int main(void)
                 IN_WORLD(it_may_begin_in_our_folder),
                 IN_WORLD(the_helper_has_no_descriptor_of_ours),
                 IN_WORLD(how_it_ended_is_told),
+                IN_WORLD(failure_to_start_keeps_its_reason),
                 cmocka_unit_test(each_way_to_fail_has_its_words),
                 IN_WORLD(long_output_is_cut_and_holds_up_nobody),
                 IN_WORLD(at_the_timeout_the_whole_group_ends),
