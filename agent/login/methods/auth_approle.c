@@ -7,10 +7,13 @@
 #include "common/mem.h"
 #include "common/secret.h"
 
+#define REMOVAL_KEY "remove_secret_id_file_after_reading"
+
 struct approle {
         char *role_id_file_path, *secret_id_file_path;
         char *secret_id_response_wrapping_path; /* NULL: the secret-id file holds the secret-id itself */
-        bool remove_secret_id_file_after_reading, verify_secret_id;
+        enum auth_removal removal;
+        bool verify_secret_id;
 };
 
 #define SETTING(field) offsetof(struct approle, field)
@@ -21,16 +24,22 @@ static const struct config_setting settings[] = {
          NULL},
         {"secret_id_response_wrapping_path", config_read_string, SETTING(secret_id_response_wrapping_path),
          SETTING_RESTRICTS, "wrapping_path"},
-        {"remove_secret_id_file_after_reading", config_read_bool, SETTING(remove_secret_id_file_after_reading), 0,
-         "true"},
+        {REMOVAL_KEY, auth_read_removal, SETTING(removal), 0, NULL},
         {"verify_secret_id", config_read_bool, SETTING(verify_secret_id), 0, NULL},
 };
+
+/* A wrapping token works only once, so it is of no use after a reboot. */
+static enum auth_removal removal_of(const struct approle *a)
+{
+        return a->removal == REMOVAL_UNSET && a->secret_id_response_wrapping_path ? REMOVAL_ALWAYS : a->removal;
+}
 
 static void check(struct config_reader *r, const struct hcl_node *at, const void *own)
 {
         const struct approle *a = own;
         const char *path = a->secret_id_response_wrapping_path;
 
+        auth_check_removal(r, at, a->secret_id_file_path, REMOVAL_KEY, removal_of(a));
         if (!path)
                 return;
         at = config_member(at, "secret_id_response_wrapping_path");
@@ -92,12 +101,20 @@ static int build_login(const struct config_auth *config, const struct auth_crede
         return 0;
 }
 
+static const char *removed_file(const void *approle)
+{
+        const struct approle *own = approle;
+        const char *path = own->secret_id_file_path;
+
+        return path && auth_file_is_to_be_removed(path, false, removal_of(own)) ? path : NULL;
+}
+
 static void remove_file(const struct config_auth *config, struct auth_credentials *c)
 {
         const struct approle *own = config->settings;
-        const char *key = own->secret_id_response_wrapping_path ? NULL : "remove_secret_id_file_after_reading";
+        const char *key = own->secret_id_response_wrapping_path ? NULL : REMOVAL_KEY;
 
-        if (own->secret_id_file_path && own->remove_secret_id_file_after_reading)
+        if (removed_file(own))
                 auth_file_remove(own->secret_id_file_path, false, key, c);
 }
 

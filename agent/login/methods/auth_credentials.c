@@ -5,8 +5,11 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "agent/config/config_flags.h"
+#include "agent/config/config_read.h"
 #include "agent/config/credential.h"
 #include "common/fs/fs.h"
 #include "common/log.h"
@@ -93,6 +96,61 @@ static bool is_what_was_read(const char *path, const struct auth_credentials *c)
         return credential_read(path, c->kind, &now, NULL) != 0 || (c->seen && secret_equal(c->seen, now));
 }
 
+void auth_read_removal(struct config_reader *r, const struct hcl_node *value, void *field)
+{
+        bool removes = true;
+
+        config_read_bool(r, value, &removes);
+        *(enum auth_removal *)field = removes ? REMOVAL_ALWAYS : REMOVAL_NEVER;
+}
+
+/* Return: new: the name that a removal unlinks. */
+static char *name_to_unlink(const char *path, bool follow)
+{
+        char target[PATH_MAX];
+
+        return mem_strdup(follow && realpath(path, target) ? target : path);
+}
+
+static bool is_on_writable_tmpfs(const char *file)
+{
+        cleanup_free char *directory = config_folder_of(file);
+        bool is_memory = false;
+        struct statvfs fs;
+
+        if (statvfs(directory, &fs) == 0 && fs.f_flag & ST_RDONLY)
+                return false;
+        return fs_is_memory(directory, &is_memory) == 0 && is_memory;
+}
+
+/*
+ * The state does not survive a reboot, so a file on a disk may be the only copy that the next boot finds. A site that was built
+ * for Vault Agent delivers a new file for each start, and relies on the removal.
+ */
+bool auth_file_is_to_be_removed(const char *path, bool follow, enum auth_removal removal)
+{
+        cleanup_free char *file = name_to_unlink(path, follow);
+
+        if (removal != REMOVAL_UNSET)
+                return removal == REMOVAL_ALWAYS;
+        return config_flags()->compat || is_on_writable_tmpfs(file);
+}
+
+void auth_check_removal(struct config_reader *r, const struct hcl_node *at, const char *path, const char *key,
+                        enum auth_removal removal)
+{
+        bool is_memory = true;
+
+        if (!path || removal != REMOVAL_UNSET || r->compat || r->depth != CONFIG_FULL || !config_flags()->is_check)
+                return;
+        if (access(path, F_OK) == 0 || errno != ENOENT || config_lies_in(path, CONFIG_CREDENTIALS_DIR))
+                return;
+        if (fs_is_memory(path, &is_memory) == 0 && !is_memory)
+                config_warn(r, at,
+                            "%.200s is on a disk, so a new file there stays after reading; to delete it, set %s = true",
+                            path, key);
+}
+
 /* A file in memory would not have survived a reboot anyway. */
 static void log_removal(const char *file, const char *key)
 {
@@ -106,15 +164,14 @@ static void log_removal(const char *file, const char *key)
 
 void auth_file_remove(const char *path, bool follow, const char *key, struct auth_credentials *c)
 {
-        char target[PATH_MAX];
-        const char *file;
+        cleanup_free char *file = NULL;
 
         if (!c->from_file)
                 return;
         c->from_file = false;
         if (!is_what_was_read(path, c))
                 return;
-        file = follow && realpath(path, target) ? target : path;
+        file = name_to_unlink(path, follow);
         if (unlink(file) < 0 && errno != ENOENT) {
                 log_warn("%s: cannot be removed after reading: %s; it stays readable there", path, strerror(errno));
                 return;

@@ -7,6 +7,8 @@
 
 #include "agent/config/credential.h"
 
+struct config_reader;
+struct hcl_node;
 struct json_t;
 struct secret;
 
@@ -24,6 +26,20 @@ struct auth_credentials {
         bool from_file;          /* `kept` came from the file, which may be removed after the login */
         bool was_empty;          /* The last login found the file empty, and that has been logged. */
 };
+
+/* The value of a key such as remove_password_after_reading. */
+enum auth_removal {
+        REMOVAL_UNSET,
+        REMOVAL_ALWAYS,
+        REMOVAL_NEVER,
+};
+
+void auth_read_removal(struct config_reader *r, const struct hcl_node *value, void *field); /* field: an enum auth_removal */
+/* Is the file to be removed after a login? follow is as for auth_file_remove(). The file need not exist. */
+bool auth_file_is_to_be_removed(const char *path, bool follow, enum auth_removal removal);
+/* Under -check, warns if the file is missing, as a site that relies on its removal has it, but a new one would stay. */
+void auth_check_removal(struct config_reader *r, const struct hcl_node *at, const char *path, const char *key,
+                        enum auth_removal removal);
 
 struct secret *auth_secret_copy(const struct secret *s); /* new; takes NULL */
 /* Decodes the URL-safe base64 of tokens and JWTs, with or without padding. Returns a new secret, or NULL for other text. */

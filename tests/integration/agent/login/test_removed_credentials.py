@@ -1,5 +1,6 @@
-"""The log says when the agent deletes a credential that would have survived a reboot."""
+"""The agent deletes a credential that would have survived a reboot only if it is told to, and then logs that."""
 
+import shutil
 import subprocess
 import tempfile
 from pathlib import Path
@@ -11,6 +12,7 @@ from servers import wait_until
 
 NOTICE = "removed after reading, so a login after a reboot needs a new file"
 APPROLE = 'role_id_file_path = "@/role-id" secret_id_file_path'
+PASSWORD = 'username = "app" password_file_path'
 
 
 @pytest.fixture
@@ -41,10 +43,10 @@ def start(scene, file, method="approle", keys=APPROLE):
 @pytest.mark.parametrize(("method", "keys", "setting"), [
     ("approle", APPROLE, "remove_secret_id_file_after_reading"),
     ("jwt", 'role = "app" path', "remove_jwt_after_reading"),
-    ("ldap", 'username = "app" password_file_path', "remove_password_after_reading")], ids=["approle", "jwt", "ldap"])
+    ("ldap", PASSWORD, "remove_password_after_reading")], ids=["approle", "jwt", "ldap"])
 def test_removal_is_logged_once_with_the_setting_that_prevents_it(scene, file, method, keys, setting):
     deliver(scene, file, "first.made-up.value")
-    agent = start(scene, file, method, keys)
+    agent = start(scene, file, method, f"{setting} = true {keys}")
     assert f"{file}: {NOTICE}; to keep the file, set {setting} = false" in agent.log()
     deliver(scene, file, "second.made-up.value")
     assert scene.ask("POST", "relogin").status == 200
@@ -57,6 +59,52 @@ def test_removal_is_logged_once_with_the_setting_that_prevents_it(scene, file, m
     assert file.exists() and NOTICE not in agent.log()
 
 
+@pytest.mark.quick
+@pytest.mark.parametrize(("method", "keys"), [("approle", APPROLE), ("userpass", PASSWORD)], ids=["approle", "userpass"])
+def test_credential_on_a_disk_logs_in_after_a_reboot(scene, file, method, keys):
+    deliver(scene, file, "made-up")
+    agent = start(scene, file, method, keys)
+    scene.stop()
+    assert file.exists() and "after reading" not in agent.log()
+    shutil.rmtree(agent.state)
+    start(scene, file, method, keys)
+    assert scene.count(f"auth/{method}/login" + "/app" * (method == "userpass")) == 2
+
+
+def test_link_in_memory_does_not_get_a_password_on_a_disk_deleted(scene, file):
+    deliver(scene, file, "made-up")
+    link = scene.agent.dir / "password"
+    link.symlink_to(file)
+    start(scene, link, "ldap", f"remove_password_follows_symlinks = true {PASSWORD}")
+    assert file.exists()
+
+
+def test_saved_password_outlives_a_file_that_an_earlier_release_removed(scene, file):
+    deliver(scene, file, "made-up")
+    start(scene, file, "ldap", f"remove_password_after_reading = true {PASSWORD}")
+    scene.stop()
+    agent = start(scene, file, "ldap", PASSWORD)
+    for _ in range(2):
+        assert scene.ask("POST", "relogin").status == 200
+    advice = f"{file} is on a disk, so a new file there stays after reading; to delete it, set remove_password_after_reading"
+    assert advice in agent.check().stdout
+    deliver(scene, file, "made-up")
+    assert advice not in agent.check().stdout
+
+
+def test_jwt_is_removed_from_a_disk_by_default(scene, file):
+    deliver(scene, file, "first.made-up.value")
+    start(scene, file, "jwt", 'role = "app" path')
+    assert not file.exists()
+
+
+def test_compatibility_mode_removes_a_secret_id_from_a_disk(scene, file):
+    deliver(scene, file, "made-up")
+    scene.agent.words = ["agent"]
+    start(scene, file)
+    assert not file.exists()
+
+
 def test_nobody_is_advised_to_keep_a_spent_wrapping_token(scene, file):
     deliver(scene, file, scene.model.wrap("made-up"))
     agent = start(scene, file, keys=f'secret_id_response_wrapping_path = "{scene.model.wrap_path}" {APPROLE}')
@@ -66,7 +114,7 @@ def test_nobody_is_advised_to_keep_a_spent_wrapping_token(scene, file):
 def test_file_that_cannot_be_removed_gets_no_notice(scene, file):
     deliver(scene, file, "made-up")
     file.parent.chmod(0o500)
-    agent = start(scene, file)
+    agent = start(scene, file, keys=f"remove_secret_id_file_after_reading = true {APPROLE}")
     assert "cannot be removed after reading" in agent.log() and NOTICE not in agent.log()
 
 

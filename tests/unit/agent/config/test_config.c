@@ -22,6 +22,7 @@
 #include "agent/config/config_method.h"
 #include "agent/format/format.h"
 #include "agent/api/listener.h"
+#include "agent/login/methods/auth_credentials.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/fs/fs.h"
@@ -128,6 +129,8 @@ static void dump_auth(struct buf *b, const struct config_auth *a)
                         buf_printf(b, " %s=%s", s->name, or_none(*(char **)field));
                 else if (s->read == config_read_bool)
                         buf_printf(b, " %s=%d", s->name, *(bool *)field);
+                else if (s->read == auth_read_removal)
+                        buf_printf(b, " %s=%d", s->name, *(enum auth_removal *)field != REMOVAL_NEVER);
         }
         buf_char(b, '\n');
 }

@@ -46,7 +46,7 @@ static struct scene *scene_new(void)
 {
         struct scene *s = mem_new(sizeof(*s));
 
-        strcpy(s->dir, "/tmp/lk-method-XXXXXX");
+        strcpy(s->dir, "/dev/shm/lk-method-XXXXXX");
         assert_non_null(mkdtemp(s->dir));
         s->file = mem_printf("%s/file", s->dir);
         s->link = mem_printf("%s/link", s->dir);
@@ -138,7 +138,7 @@ static const struct {
          "{\"password\":\"second\"}"},
 };
 
-/* By default: the link goes, and a login after that still has what stood there. */
+/* By default, a link on a tmpfs is removed, and a later login still has the credential. */
 static void what_was_read_is_removed_and_kept(void **state)
 {
         (void)state;
