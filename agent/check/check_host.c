@@ -62,6 +62,8 @@ static int may_write(const char *path, const struct fs_owner *owner, unsigned fl
                 return -EEXIST;
         if (S_ISDIR(st.st_mode))
                 return -EISDIR;
+        if (fs_origin(path) == FS_ORIGIN_PROTECTED)
+                return -FS_PROTECTED;
         if (S_ISREG(st.st_mode) && (st.st_uid == 0 || st.st_uid == self || st.st_uid == owner->uid) &&
             (may_access(path, W_OK) == 0 || (!(flags & CHECK_LEAVES_MODE) && may_make_writable(path, &st, owner))))
                 return 0;

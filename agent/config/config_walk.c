@@ -18,7 +18,7 @@ static bool is_walked(const struct config_reader *r, const char *path)
 
 static bool is_refusal(int error)
 {
-        return error == -ELOOP || error == -EMLINK || error == -ENOTDIR;
+        return error == -ELOOP || error == -EMLINK || error == -ENOTDIR || error == -FS_PROTECTED;
 }
 
 static void walk_output(struct config_reader *r, const char *where, const char *what, const char *path, unsigned how)
@@ -26,6 +26,9 @@ static void walk_output(struct config_reader *r, const char *where, const char *
         struct stat st;
         int error = is_walked(r, path) ? fs_stat(path, how, &st) : 0;
 
+        /* Each kind of output has its own rule for a device such as /dev/null. */
+        if (error == 0 && is_walked(r, path) && fs_origin(path) == FS_ORIGIN_PROTECTED && !fs_is_device(path))
+                error = -FS_PROTECTED;
         if (!is_refusal(error))
                 return;
         if (r->access) /* Root is checking for the agent's user, who may own the link. */

@@ -194,8 +194,11 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
 static bool close_to_others(const struct place *p, const struct fs_file *files, size_t len)
 {
         bool is_directory = len != 1 || files[0].name;
-        bool is_changed = fs_close_to_others(p->path, is_directory) > 0;
+        bool is_changed;
 
+        if (fs_origin(p->path) != (is_directory ? FS_ORIGIN_SET : FS_ORIGIN_FILE))
+                return false;
+        is_changed = fs_close_to_others(p->path, is_directory) > 0;
         for (size_t i = 0; is_directory && i < len; i++) {
                 cleanup_free char *file = mem_printf("%s/%s", p->path, files[i].name);
 
@@ -268,14 +271,41 @@ uint64_t place_stamp(const char *path, unsigned attributes, struct fs_owner *ret
         return stamp;
 }
 
+static bool note_name(const char *name, void *names)
+{
+        json_object_set_new_nocheck(names, name, json_true());
+        return false;
+}
+
+static bool is_named(const char *name, void *expected)
+{
+        return strcmp(name, expected) == 0;
+}
+
+static void sweep(const char *folder, bool (*is_own)(const char *name, void *arg), void *arg)
+{
+        if (fs_sweep_own(folder, is_own, arg) < 0)
+                log_warn("%s: temporary files left by a previous run cannot be removed", folder);
+}
+
+/* Thousands of outputs may share a directory, so it is listed once, and again only for an output that has left something there. */
 void place_sweep(json_t *swept, const char *path)
 {
-        cleanup_free char *copy = mem_strdup(path);
-        const char *folder = dirname(copy);
+        cleanup_free char *copy = mem_strdup(path), *name = NULL, *backup = NULL;
+        const char *folder = dirname(copy), *slash = strrchr(path, '/');
+        json_t *names = json_object_get(swept, folder);
 
-        if (json_object_get(swept, folder))
+        if (!names) {
+                names = json_object();
+                json_object_set_new_nocheck(swept, folder, names);
+                sweep(folder, note_name, names);
+        }
+        if (json_object_size(names) == 0)
                 return;
-        json_object_set_new_nocheck(swept, folder, json_true());
-        if (fs_sweep(folder) < 0)
-                log_warn("%s: temporary files left by a previous run cannot be removed", folder);
+        name = mem_strdup(slash ? slash + 1 : path);
+        backup = mem_printf("%s.bak", name);
+        if (json_object_del(names, name) == 0)
+                sweep(folder, is_named, name);
+        if (json_object_del(names, backup) == 0)
+                sweep(folder, is_named, backup);
 }

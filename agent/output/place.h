@@ -49,7 +49,7 @@ int place_remove(const char *path, bool is_directory); /* 0 also where there is 
  * attributes changes; 0 if there is none. ret_owner is that of a regular file; otherwise its mode is FS_MODE_LEAVE.
  */
 uint64_t place_stamp(const char *path, unsigned attributes, struct fs_owner *ret_owner);
-/* Removes what a killed agent left half-written beside path, once a folder. swept: an object, with a member for each that is done. */
+/* Removes the temporary files that a killed agent left for path or its backup. swept: an object that remembers each listing. */
 void place_sweep(json_t *swept, const char *path);
 
 #endif

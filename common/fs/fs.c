@@ -8,20 +8,17 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <linux/magic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#define RANDOM_DIGITS 16
 #define COMPARE_PIECE 4096
 
 /* Return: new: the path without slashes at its end; "/" stays. */
@@ -156,32 +153,6 @@ bool fs_place_has_size(const struct fs_place *place, size_t len)
         return fstatat(place->folder_fd, place->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && (uint64_t)st.st_size == len;
 }
 
-int fs_temporary_name(const char *name, char ret_temporary[NAME_MAX + 1])
-{
-        static __thread uint64_t numbers[32];
-        static __thread size_t used;
-
-        if (strlen(name) + RANDOM_DIGITS + 2 > NAME_MAX)
-                return -ENAMETOOLONG;
-        if (used == 0 && getrandom(numbers, sizeof(numbers), 0) != (ssize_t)sizeof(numbers))
-                return errno ? -errno : -EIO;
-        snprintf(ret_temporary, NAME_MAX + 1, ".%s.%016" PRIx64, name, numbers[used]);
-        used = (used + 1) % array_len(numbers);
-        return 0;
-}
-
-bool fs_is_temporary_of(const char *entry, const char *name)
-{
-        size_t len = strlen(entry), name_len;
-
-        if (len < RANDOM_DIGITS + 3 || entry[0] != '.' || entry[len - RANDOM_DIGITS - 1] != '.')
-                return false;
-        if (strspn(entry + len - RANDOM_DIGITS, "0123456789abcdef") != RANDOM_DIGITS)
-                return false;
-        name_len = len - RANDOM_DIGITS - 2;
-        return !name || (strlen(name) == name_len && memcmp(entry + 1, name, name_len) == 0);
-}
-
 static int write_all(int fd, const char *bytes, size_t len)
 {
         while (len > 0) {
@@ -278,8 +249,12 @@ int fs_place_write(const struct fs_place *place, const void *bytes, size_t len, 
                    struct stat *ret_st)
 {
         char temporary[NAME_MAX + 1];
-        int r = fs_temporary_name(place->name, temporary);
+        int r = fs_place_origin(place, NULL);
 
+        if (r == FS_ORIGIN_PROTECTED)
+                return -FS_PROTECTED;
+        if (r >= 0)
+                r = fs_temporary_name(place->name, temporary);
         if (r == 0)
                 r = write_new(place, temporary, bytes, len, owner, ret_st);
         if (r == 0 && renameat(place->folder_fd, temporary, place->folder_fd, place->name) < 0) {
@@ -422,8 +397,12 @@ int fs_remove_file(const char *path)
         struct fs_place place = FS_PLACE_NONE;
         int r = fs_place_open(path, &place);
 
-        if (r == 0 && unlinkat(place.folder_fd, place.name, 0) < 0)
-                r = -errno;
+        if (r == 0)
+                r = fs_place_origin(&place, NULL);
+        if (r == FS_ORIGIN_FILE)
+                r = unlinkat(place.folder_fd, place.name, 0) < 0 ? -errno : 0;
+        else if (r > FS_ORIGIN_NONE)
+                r = -EEXIST;
         fs_place_close(&place);
         return r == -ENOENT ? 0 : r;
 }
@@ -458,7 +437,7 @@ int fs_append(const char *path, const void *bytes, size_t len)
         return r;
 }
 
-int fs_sweep(const char *folder)
+int fs_sweep_own(const char *folder, bool (*is_own)(const char *name, void *arg), void *arg)
 {
         DIR *dir = fs_open_directory(folder);
         struct dirent *entry;
@@ -467,9 +446,10 @@ int fs_sweep(const char *folder)
         if (!dir)
                 return errno == ENOENT ? 0 : -errno;
         while ((entry = readdir(dir))) {
+                cleanup_free char *name = fs_name_of_temporary(entry->d_name);
                 struct stat st;
 
-                if (!fs_is_temporary_of(entry->d_name, NULL) ||
+                if (!name || (is_own && !is_own(name, arg)) ||
                     fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(st.st_mode))
                         continue;
                 if (unlinkat(dirfd(dir), entry->d_name, 0) < 0 && errno != ENOENT)
@@ -477,6 +457,11 @@ int fs_sweep(const char *folder)
         }
         closedir(dir);
         return r;
+}
+
+int fs_sweep(const char *folder)
+{
+        return fs_sweep_own(folder, NULL, NULL);
 }
 
 char **fs_list_names(const char *folder, const char *prefix, const char *suffix)

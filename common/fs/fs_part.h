@@ -1,4 +1,4 @@
-/* common/fs/fs_part.h: what fs.c and fs_dir.c share: a place beside which temporaries are made, and one written file. */
+/* common/fs/fs_part.h: what the files of common/fs share: a place beside which temporaries are made, and one written file. */
 #ifndef COMMON_FS_PART_H
 #define COMMON_FS_PART_H
 
@@ -22,6 +22,8 @@ mode_t fs_limit_mode(int fd, gid_t gid, mode_t mode, const struct fs_limit *limi
 bool fs_may_be_unmapped(uid_t owner); /* In a user namespace, all unmapped users appear under one ID. */
 bool fs_is_reserved(const struct stat *folder);
 bool fs_is_trusted(uid_t owner);
+/* As fs_origin(). ret_set, which may be NULL, gets the name of the link's set, or an empty string for any other origin. */
+int fs_place_origin(const struct fs_place *place, char ret_set[NAME_MAX + 1]);
 int fs_temporary_name(const char *name, char ret_temporary[NAME_MAX + 1]); /* ".NAME.RANDOM"; -ENAMETOOLONG */
 bool fs_is_temporary_of(const char *entry, const char *name);              /* name NULL: of any */
 

@@ -71,6 +71,9 @@ const char *fs_strerror(int error)
                        "it, or a loop; name the target instead, or change the link's owner to root";
         case EMLINK: return "it is a hard link in a directory that another user can write; use a copy";
         case FS_RESERVED: return "it is inside the agent's state_dir";
+        case FS_PROTECTED:
+                return "it is a socket, a FIFO, a device, or a link to one of these or to a directory, which the agent "
+                       "does not replace; use another path, or remove it";
         default: return strerror(-error);
         }
 }
