@@ -74,6 +74,7 @@ struct agent {
         enum agent_phase phase;
         bool ready, looking;
         bool was_healthy; /* Health has returned 200. An agent with a failing template does so without ever being ready. */
+        bool has_announced_error; /* The status that went with READY=1 names an output that cannot be written. */
         bool has_released_boot; /* The service manager got READY=1 before the agent was ready. */
         bool revoke_requested; /* by `token revoke -self`, which overrides on_stop */
         bool has_revoked_all;

@@ -82,6 +82,15 @@ bool outputs_are_current(const struct outputs *o)
         return true;
 }
 
+const char *outputs_required_error(const struct outputs *o)
+{
+        for (const struct target_group *g = o ? o->targets->groups : NULL; g; g = g->next)
+                for (size_t i = 0; i < g->len; i++)
+                        if (g->items[i]->is_required && g->items[i]->error)
+                                return g->items[i]->error;
+        return NULL;
+}
+
 bool outputs_await_first_write(const struct outputs *o)
 {
         const struct target *t;

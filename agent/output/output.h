@@ -58,6 +58,7 @@ void outputs_reconfigure(struct outputs *o, const struct config *config);
 int outputs_save(struct outputs *o);          /* retries the records that could not be saved; -errno */
 void outputs_forget_saved(struct outputs *o); /* The state directory is new, so outputs_save() must save all records. */
 bool outputs_are_current(const struct outputs *o);
+const char *outputs_required_error(const struct outputs *o); /* Borrowed: why a required output cannot be written, or NULL. */
 bool outputs_await_first_write(const struct outputs *o); /* A required file is queued, and no attempt to write it has ended. */
 void outputs_warn(const struct outputs *o, json_t *warnings);
 void outputs_unfinished(const struct outputs *o, json_t *list); /* See unfinished.h. */

@@ -1,6 +1,7 @@
 /* agent/render/render.c: runs one template and writes its output. */
 #include "agent/render/render.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "agent/config/config.h"
@@ -140,30 +141,11 @@ static void set_variable(struct render *r, const struct secret *output, json_t *
         target_written(&r->target, snapshot, false);
 }
 
-static bool reads_kv2(const struct target *t)
-{
-        for (const struct dependency *d = t->dependencies; d; d = d->next) {
-                const struct store_version *v = d->is_asked && d->secret ? store_current(d->secret) : NULL;
-
-                if (v && v->envelope)
-                        return true;
-        }
-        return false;
-}
-
-/* As in Vault Agent, a missing key is not an error by default, but the application is unlikely to work with the result. */
-static void warn_of_no_value(struct render *r, const struct secret *output)
+static bool has_no_value(const struct secret *output)
 {
         static const char marker[] = "<no value>";
-        bool was_logged = r->has_no_value;
 
-        r->has_no_value =
-                secret_len(output) > 0 && memmem(secret_bytes(output), secret_len(output), marker, strlen(marker));
-        if (r->has_no_value && !was_logged)
-                log_warn("%s %s: the output contains \"<no value>\" because a key is missing; %sset "
-                         "error_on_missing_key = true to make this an error that names the key",
-                         r->cfg->is_variable ? "env_template" : "template", r->cfg->destination,
-                         reads_kv2(&r->target) ? "on KV version 2, write .Data.data.KEY; " : "");
+        return secret_len(output) > 0 && memmem(secret_bytes(output), secret_len(output), marker, strlen(marker));
 }
 
 /* The status repeats the warning for as long as it applies, so the log gets it only when it changes. */
@@ -298,7 +280,7 @@ static bool may_follow_kv_version(struct render *r, uint64_t digest, const struc
                 return true;
         err = run_trial(r, TRIAL_KV1, &on_kv1);
         if (err < 0)
-                return !strstr(secret_bytes(output), "<no value>") && run_trial(r, TRIAL_KV1_EMPTY, &on_empty) < 0;
+                return !has_no_value(output) && run_trial(r, TRIAL_KV1_EMPTY, &on_empty) < 0;
         if (err != 0 || r->kv1_text)
                 return false;
         return on_kv1 == digest ||
@@ -349,6 +331,7 @@ void render_now(struct target *t)
                 r->began_usec = clock_realtime_usec();
         err = run(r, &p, &output, &error);
         r->missing = p.missing;
+        r->lacks_key = err == -ENOKEY && !r->cfg->missing_key_is_error;
         r->paced_usec = clock_boottime_usec() + usec_sub(count_secrets(t), PACED_SECRETS) * PACE_USEC;
         if (err != TEMPLATE_INCOMPLETE)
                 r->waits_usec = 0;
@@ -357,7 +340,7 @@ void render_now(struct target *t)
         if (err == TEMPLATE_INCOMPLETE)
                 target_delay(t);
         if (err == 0) {
-                warn_of_no_value(r, output);
+                r->has_no_value = has_no_value(output);
                 take_missing_keys(r, &p);
                 child_config_free_list(r->written);
                 r->written = p.written;
@@ -374,7 +357,7 @@ void render_now(struct target *t)
                 write_output(r, output, &p);
         if (t->delivery.state == DELIVERY_WRITTEN)
                 r->output_digest = p.digest;
-        if (err == -EINVAL)
+        if (err == -EINVAL || err == -ENOKEY)
                 reread_secrets(t);
         render_pass_done(&p);
 }

@@ -23,7 +23,8 @@ struct render {
         uint64_t paced_usec;     /* CLOCK_BOOTTIME: a template with many secrets is not run again before this time */
         unsigned missing;        /* dependencies with is_missing */
         bool wants_fresh;        /* Its destination has been missing since the start, so saved secrets are replaced. */
-        bool has_no_value;       /* Its last output contained "<no value>", which has been logged. */
+        bool has_no_value;       /* Its last output contained "<no value>". */
+        bool lacks_key;          /* Its last pass failed because of a missing value, without error_on_missing_key = true. */
         bool has_written;        /* its destination, since the start */
         bool said_revoked;       /* It was logged that the file keeps leases that the shutdown revokes. */
 };

@@ -172,6 +172,14 @@ static void read_in_place(struct config_reader *r, const struct hcl_node *value,
         c->writes_in_place = c->in_place;
 }
 
+static void read_missing_key(struct config_reader *r, const struct hcl_node *value, void *config)
+{
+        struct render_config *c = config;
+
+        config_read_bool(r, value, &c->missing_key_is_error);
+        c->may_print_missing = !c->missing_key_is_error;
+}
+
 #define OPTIONAL_LIMIT (CONFIG_RESTRICTS_TEMPLATE | CONFIG_KEY_MAY_BE_EMPTY)
 static const struct config_key template_keys[] = {
         {"source", CONFIG_KEY_BUILT, config_read_string, AT(source), NULL},
@@ -186,7 +194,7 @@ static const struct config_key template_keys[] = {
         {"restore", CONFIG_KEY_BUILT, config_read_bool, AT(restore), NULL},
         {"in_place", CONFIG_KEY_BUILT, read_in_place, 0, NULL},
         {"backup", CONFIG_KEY_BUILT, config_read_bool, AT(backup), NULL},
-        {"error_on_missing_key", CONFIG_KEY_BUILT, config_read_bool, AT(missing_key_is_error), NULL},
+        {"error_on_missing_key", CONFIG_KEY_BUILT, read_missing_key, 0, NULL},
         {"error_fatal", CONFIG_KEY_BUILT, config_read_bool, AT(error_is_fatal), NULL},
         {"left_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(left), NULL},
         {"right_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(right), NULL},
@@ -210,7 +218,7 @@ static const struct config_schema template_schema = {template_keys, array_len(te
 static const struct config_key variable_keys[] = {
         {"source", CONFIG_KEY_BUILT, config_read_string, AT(source), NULL},
         {"contents", CONFIG_KEY_BUILT, config_read_string, AT(contents), NULL},
-        {"error_on_missing_key", CONFIG_KEY_BUILT, config_read_bool, AT(missing_key_is_error), NULL},
+        {"error_on_missing_key", CONFIG_KEY_BUILT, read_missing_key, 0, NULL},
         {"error_fatal", CONFIG_KEY_BUILT, config_read_bool, AT(error_is_fatal), NULL},
         {"left_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(left), NULL},
         {"right_delimiter", CONFIG_KEY_BUILT, config_read_string, AT(right), NULL},

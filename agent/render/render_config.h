@@ -21,7 +21,9 @@ struct render_config { /* one template block */
         bool backup;
         bool restore;
         bool in_place, writes_in_place; /* of the destination, and of writeToFile */
-        bool missing_key_is_error; /* error_on_missing_key */
+        bool missing_key_is_error; /* error_on_missing_key = true */
+        bool may_print_missing;    /* error_on_missing_key = false */
+        bool is_null;              /* The destination is /dev/null. */
         bool error_is_fatal;       /* error_fatal */
         bool required;
         bool allow_disk;

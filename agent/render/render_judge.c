@@ -1,9 +1,12 @@
 /* agent/render/render_judge.c: when a process that may give up does: -exit-after-auth, exit_on_retry_failure. */
+#include <sys/stat.h>
+
 #include "agent/config/config.h"
 #include "agent/render/render.h"
 #include "agent/rules/instant.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
+#include "common/fs/fs.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
 
@@ -29,6 +32,18 @@ static bool has_retried_enough(const struct config *c, unsigned tries, uint64_t 
         return waited_usec >= TRIES_USEC || (tries >= c->vault.tries && waited_usec >= least_usec);
 }
 
+/* An exit cannot bring a key back. It would end the exec program, or make every pod unready, although their values still work. */
+static bool serves_earlier_output(const struct render *r)
+{
+        struct stat st;
+
+        if (!r->lacks_key || r->target.group->all->ctx.ends_once_current)
+                return false;
+        if (r->cfg->is_variable)
+                return r->variable != NULL;
+        return r->has_written || (fs_stat(r->cfg->destination, FS_FOLLOW, &st) == 0 && st.st_size > 0);
+}
+
 enum outlook { GOOD, WAITING, HOPELESS };
 
 /* ret_why: new, with HOPELESS. A failing command ends only a one-shot run, and not in compatibility mode. */
@@ -44,6 +59,8 @@ static enum outlook outlook_of(const struct render *r, char **ret_why)
         if (t->delivery.state == DELIVERY_WRITTEN && ctx->ends_once_current)
                 error = actions_error(t, true);
         if (error && !t->error && ctx->config->compat)
+                return GOOD;
+        if (error && serves_earlier_output(r))
                 return GOOD;
         if (error) {
                 *ret_why = mem_strdup(error);

@@ -74,11 +74,11 @@ static struct value member_of_map(struct run *r, struct value v, struct text nam
         const char *origin = v.map->origin;
 
         if (found)
-                return *found;
+                return run_miss_null(r, v, *found);
         if (r->error_on_missing_key)
                 run_fail(r, "there is no key \"%.*s\"%s%s", (int)name.len, name.p, origin ? " in " : "",
                          origin ? origin : "");
-        return run_miss(r, v);
+        return run_miss(r, v, name);
 }
 
 static struct value number_method(struct run *r, struct value v, struct text name, struct call c)
@@ -115,8 +115,11 @@ static struct value member(struct run *r, struct value dot, const struct node *a
                 return eval_call(r, dot, at, method, c);
         if (of.type == VALUE_NUMBER && (text_is(name, "String") || text_is(name, "Int64") || text_is(name, "Float64")))
                 return number_method(r, of, name, c);
-        if (of.type == VALUE_NONE && !r->error_on_missing_key)
-                return !of.miss && begins_at_dot(at) ? run_miss(r, of) : of;
+        if (of.type == VALUE_NONE && !r->error_on_missing_key) {
+                if (!of.miss && begins_at_dot(at))
+                        return run_miss(r, of, at->names[at->names_len - 1]);
+                return run_miss_null(r, of, of);
+        }
         if (of.type == VALUE_NONE || of.type == VALUE_NIL || of.type == VALUE_NIL_POINTER)
                 run_fail(r, "cannot read field \"%.*s\": the value before it is nil or missing", (int)name.len, name.p);
         if (c.len || c.piped)
@@ -449,6 +452,8 @@ static enum flow walk_range(struct run *r, struct value dot, const struct node *
         if (v.type ==
             VALUE_MAP) /* The body may add or remove keys, and Go visits those that were there at the start. */
                 v = value_copy_map(r, v);
+        if (v.miss && !n->otherwise)
+                (void)run_miss_use(r, USE_LOOP, n->pipe, v);
         hold(r, &held, &v, 1);
         if (!walk_all(r, n, v) && n->otherwise)
                 flow = walk(r, dot, n->otherwise);

@@ -35,6 +35,7 @@ static int run(struct run *r, struct build *out)
         eval_run(r);
         if (r->incomplete)
                 return TEMPLATE_INCOMPLETE;
+        run_miss_refuse(r);
         run_write_all(r);
         return 0;
 }
@@ -50,6 +51,8 @@ int template_execute(const struct template *t, const struct template_world *worl
         r->t = t;
         r->world = world;
         r->error_on_missing_key = options && options->error_on_missing_key;
+        r->refuses_missing = options && options->refuses_missing;
+        r->discards_output = options && options->discards_output;
         r->cpu_limit_msec = options && options->cpu_limit_msec > 0 ? options->cpu_limit_msec : RUN_CPU_MSEC;
         r->identity = options ? options->identity : NULL;
         r->arena = arena_new(FIRST_BLOCK, RUN_MEMORY_MAX);

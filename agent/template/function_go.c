@@ -177,7 +177,7 @@ static struct value item_of(struct run *r, struct value of, struct value key)
                 if (key.type != VALUE_STRING)
                         run_fail(r, "a map key must be a string, got %s", value_type_name(key));
                 found = value_find(of.map, key.text);
-                return found ? *found : run_miss(r, of);
+                return found ? run_miss_null(r, of, *found) : run_miss(r, of, key.text);
         }
         if (!is_list(of) && basic_of(of) != BASIC_TEXT)
                 run_fail(r, "%s cannot be indexed", is_nothing(of) ? "a missing value" : value_type_name(of));

@@ -80,7 +80,7 @@ struct value function_env(struct run *r, struct value *a, size_t len)
         const char *found = environment(r, a[0].text);
 
         (void)len;
-        return copied(r, found ? found : "");
+        return found && *found ? copied(r, found) : run_miss_variable(r);
 }
 
 struct value function_env_or_default(struct run *r, struct value *a, size_t len)
@@ -191,7 +191,7 @@ struct value function_write_to_file(struct run *r, struct value *a, size_t len)
                                     .bytes = build_done(&content).p,
                                     .len = content.len};
         run_write(r, &w);
-        if (r->misses)
-                run_miss_print(r, NULL, r->at, a[len - 1]);
+        for (size_t i = 0; i < len; i++)
+                (void)run_miss_use(r, USE_PRINTED, r->at, a[i]);
         return value_text(TEXT(""));
 }

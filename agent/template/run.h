@@ -6,6 +6,7 @@
 #include <stdint.h>
 #include <time.h>
 
+#include "agent/template/missing_rule.h"
 #include "agent/template/template.h"
 #include "agent/template/value.h"
 
@@ -49,7 +50,7 @@ struct run_hold {
 struct run {
         const struct template *t;
         const struct template_world *world;
-        bool error_on_missing_key;
+        bool error_on_missing_key, refuses_missing, discards_output; /* as in struct template_options */
         struct arena *arena;
         struct value (*execute)(struct run *r, struct text name, struct value dot); /* a defined template, as text */
         struct build *out;                                                         /* where text goes now */
@@ -115,11 +116,15 @@ struct text build_done(const struct build *b);
 void run_quote(const struct run *r, const struct node *n, char out[RUN_QUOTE_LEN]); /* the node's text, for a message */
 
 /* run_miss.c. Call run_miss_inherit() and run_miss_print() only if r->misses is set. */
-struct value run_miss(struct run *r, struct value of); /* the marked result of a failed lookup in a map, or in nothing */
+struct value run_miss(struct run *r, struct value of, struct text name); /* the marked result of a failed lookup in a map or nothing */
+struct value run_miss_null(struct run *r, struct value of, struct value found); /* the result of a lookup, marked if it is null */
+struct value run_miss_variable(struct run *r); /* the marked result of reading an unset or empty variable */
 uint32_t run_miss_inherit(struct run *r, const struct function *f, const struct value *args, size_t len,
                           struct value made); /* the mark for the result of a call */
-void run_miss_print(struct run *r, struct build *out, const struct node *at, struct value v); /* out: NULL for writeToFile */
-char *run_miss_finish(struct run *r); /* New: names the printed missing keys; NULL if there are none. */
+void run_miss_print(struct run *r, struct build *out, const struct node *at, struct value v);
+bool run_miss_use(struct run *r, enum missing_use use, const struct node *at, struct value v); /* Notes and returns a fault. */
+void run_miss_refuse(struct run *r);  /* Ends the run if a fault has been noted and refuses_missing is set. */
+char *run_miss_finish(struct run *r); /* New: names the noted faults; NULL if there are none. */
 
 /* run_ask.c: what the world is asked for. args: the path, then "key=value"... What is not there yet is nothing */
 struct value run_answer(struct run *r, enum template_ask_kind kind, struct value *args, size_t len);

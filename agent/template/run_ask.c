@@ -6,6 +6,7 @@
 #include "agent/template/arena.h"
 #include "agent/template/function.h"
 #include "agent/template/run.h"
+#include "agent/template/tree.h"
 #include "common/mem.h"
 #include "common/secret.h"
 #include "common/utf8.h"
@@ -116,6 +117,7 @@ static struct value secret_of(struct run *r, const struct template_ask *ask, con
         if (data.type != VALUE_MAP)
                 data = value_map(r, VALUE_MAP);
         data.map->origin = ask->path;
+        data.map->is_response = true;
 
         const struct value_entry members[] = {
                 {TEXT("RequestID"), text_or_empty(r, reply->request_id)},
@@ -232,6 +234,28 @@ static char *with_path(const char *path, char *error)
         return named;
 }
 
+/* An empty segment is intended if the template's text has it, after the same segment. */
+static bool has_computed_gap(const struct run *r, const char *path)
+{
+        for (const char *gap = path; (gap = strstr(gap, "//")); gap += strspn(gap, "/")) {
+                const char *slash = memrchr(path, '/', (size_t)(gap - path)), *segment = slash ? slash + 1 : path;
+
+                if (!text_find(r->t->source, (struct text){segment, (size_t)(gap - segment) + strlen("//")}))
+                        return true;
+        }
+        return false;
+}
+
+static bool uses_missing_value(struct run *r, const struct template_ask *ask, const struct value *args, size_t len)
+{
+        bool is_fault =
+                args[0].miss && has_computed_gap(r, ask->path) && run_miss_use(r, USE_EMPTY_SEGMENT, r->at, args[0]);
+
+        for (size_t i = 0; i < len; i++)
+                is_fault |= run_miss_use(r, ask->is_optional ? USE_OPTIONAL_PATH : USE_REQUEST, r->at, args[i]);
+        return is_fault;
+}
+
 static struct value ask_once(struct run *r, struct template_ask ask, struct value *args, size_t len)
 {
         struct template_reply reply = {.data = NULL};
@@ -242,6 +266,12 @@ static struct value ask_once(struct run *r, struct template_ask ask, struct valu
         struct text key;
         int got;
 
+        if (uses_missing_value(r, &ask, args, len)) {
+                if (!r->incomplete)
+                        run_miss_refuse(r);
+                else if (r->refuses_missing || len > 1) /* The value may be in a secret that has not arrived. */
+                        return answer;
+        }
         read_parameters(r, &ask, args + 1, len - 1);
         key = ask_key(r, &ask);
         known = value_find(&r->asked, key);

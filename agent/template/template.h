@@ -123,7 +123,9 @@ struct template_world {
 int template_address(void *context, const char *function, const char *argument, char *ret_text, size_t text_cap);
 
 struct template_options {
-        bool error_on_missing_key;
+        bool error_on_missing_key; /* Looking up a missing field is an error, as with Go's missingkey=error. */
+        bool refuses_missing;      /* A use that missing_rule.h counts as a fault ends the pass with -ENOKEY. */
+        bool discards_output;      /* Nobody reads the output. */
         uint32_t cpu_limit_msec; /* 0: the default */
         const char *identity;    /* Executions with the same identity draw the same random numbers. May be NULL. */
         char **ret_missing;      /* On success, gets a new text that names the printed missing keys, or NULL. May be NULL. */
@@ -143,7 +145,7 @@ struct template_options {
  * Time, memory, nesting and output are bounded. What a secret holds is never evaluated.
  *
  * Return: 0; TEMPLATE_INCOMPLETE: something is not there yet, nothing was written; -EINVAL: the text cannot do what it wants;
- * -EMSGSIZE: past a bound.
+ * -ENOKEY: it uses a missing value; -EMSGSIZE: past a bound.
  */
 int template_execute(const struct template *t, const struct template_world *world,
                      const struct template_options *options, struct secret **ret_output, char **ret_error);

@@ -68,6 +68,7 @@ struct value_map { /* sorted by the bytes of its keys */
         struct value_entry *entries;
         size_t len, room;
         bool is_nil;
+        bool is_response;    /* It is the field Data of a secret. */
         uint32_t collection; /* as in struct value_list */
         const char *origin; /* the secret's path, for errors; NULL: none */
 };

@@ -1,5 +1,6 @@
 /* tests/verify/fuzz/fuzz_template.c: whatever the text and the secret, each pass ends within its bounds, and frees all. Input: text NUL secret. */
 #include <errno.h>
+#include <errno.h>
 #include <string.h>
 
 #include "agent/template/template.h"
@@ -53,13 +54,15 @@ static void execute(const struct template *t, struct world *w)
         const struct template_world world = {
                 .context = w, .answer = answer, .environment = environment, .write = write_file};
         char *error = NULL, *missing = NULL;
-        const struct template_options options = {.error_on_missing_key = w->passes == 2, .ret_missing = &missing};
+        const struct template_options options = {
+                .error_on_missing_key = w->passes == 2, .refuses_missing = w->passes > 0, .ret_missing = &missing};
         struct secret *out = NULL;
         int r = template_execute(t, &world, &options, &out, &error);
 
         must((r == 0) == (out != NULL) && (r < 0) == (error != NULL));
         must(!error || strncmp(error, "fuzz:", 5) == 0);
-        must(!error || !strstr(error, VALUE) || memmem(w->text, w->text_len, VALUE, strlen(VALUE)));
+        must(!error || !strstr(error, VALUE) || (r == -ENOKEY && w->has_value_in_path) ||
+             memmem(w->text, w->text_len, VALUE, strlen(VALUE)));
         must(secret_len(out) <= TEMPLATE_OUTPUT_MAX);
         must(!missing || (r == 0 && strncmp(missing, "fuzz:", 5) == 0 && utf8_is_valid(missing, strlen(missing))));
         must(!missing || !strstr(missing, VALUE) || w->has_value_in_path ||

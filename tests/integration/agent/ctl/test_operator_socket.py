@@ -260,16 +260,6 @@ def test_login_at_a_missing_mount_names_it(scratch, pair):
     assert agent.run("-exit-after-auth") == 1 and "is enabled at auth/none" in agent.log()
 
 
-def test_no_value_causes_one_warning(host):
-    agent = host.agent(template("good", host.value("a")) + template("plain", '{{ (parseJSON "{}").key }}')
-                       + template("bad", host.value("a").replace(".data", "") + host.value("a"))).start()
-    host.write("a", "second-a")
-    agent.process.send(signal.SIGUSR1)
-    wait_until("a second rendering", lambda: agent.read("bad") == "<no value>second-a")
-    warnings = re.findall(r'/(\w+): the output contains "<no value>"(.*)', agent.log())
-    assert sorted((name, ".Data.data" in text) for name, text in warnings) == [("bad", True), ("plain", False)]
-
-
 def test_unknown_ca_names_ca_cert(scratch, pair):
     Agent(scratch, pair.bao.address).configure(template("out", "x")).start(ready=False).wait_log("in ca_cert")
 

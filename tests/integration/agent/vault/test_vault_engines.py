@@ -223,7 +223,7 @@ def test_kv_metadata_reaches_a_template_without_a_new_version(s):
     kv = s.mount("kv", "kv-v2")
     s.put(f"{kv}/data/app", {"data": {"p": "one"}})
     s.configure(s.secret("block", f"{kv}/data/app", 'refresh = "1s"')
-                + s.template("out", f'"{kv}/data/app"', "{{ .Data.metadata.version }} {{ .Data.metadata.custom_metadata }}"))
+                + s.template("out", f'"{kv}/data/app"', "{{ .Data.metadata.version }} {{ or .Data.metadata.custom_metadata `` }}"))
     s.start()
     s.expect("out", "1 ")
     s.put(f"{kv}/data/app", {"data": {"p": "one"}})

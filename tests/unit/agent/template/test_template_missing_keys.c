@@ -1,13 +1,16 @@
-/* tests/unit/agent/template/test_template_missing_keys.c: which missing keys an execution names, and in what words. */
+/* tests/unit/agent/template/test_template_missing_keys.c: which missing values fail an execution, and how it names them. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <setjmp.h>
 #include <cmocka.h>
 
+#include <errno.h>
 #include <string.h>
 
+#include "agent/template/missing_rule.h"
 #include "agent/template/template.h"
+#include "common/buf.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -18,7 +21,10 @@ static int answer(void *context, const struct template_ask *ask, struct template
 {
         const char *data = "{\"data\":{\"" HIDDEN "\":\"b\",\"p\":\"" HIDDEN "\",\"null\":null},\"metadata\":{}}";
 
-        (void)context, (void)ret_error;
+        (void)ret_error;
+        buf_printf(context, "%s ", ask->path);
+        if (strcmp(ask->path, "kv1/flat") == 0)
+                data = "{\"x\":\"1\"}";
         if (strcmp(ask->path, "kv/full") == 0)
                 data = "{\"data\":{\"x\":\"1\"},\"metadata\":{}}";
         ret->data = strcmp(ask->path, "kv/none") == 0 ? NULL : data;
@@ -28,17 +34,25 @@ static int answer(void *context, const struct template_ask *ask, struct template
 
 static int write_file(void *context, const struct template_write *w, char **ret_error)
 {
-        (void)context, (void)w, (void)ret_error;
+        (void)ret_error;
+        buf_printf(context, "file:%s ", w->path);
         return 0;
 }
 
-/* The body is line 2 of the template. $s is the secret kv/a, and $d holds its fields. */
-static int execute(const char *body, char **ret_report)
+static const char *environment(void *context, const char *name)
 {
-        cleanup_free char *error = NULL;
+        (void)context;
+        if (strcmp(name, "MOUNT") == 0)
+                return "kv/";
+        return strcmp(name, "EMPTY") == 0 ? "" : NULL;
+}
+
+/* The body is line 2 of the template. $s is the secret kv/a, and $d holds its fields. The effects are requests and files. */
+static int execute_with(const char *body, struct template_options options, struct buf *effects, char **ret_error)
+{
         cleanup_free char *text = mem_printf("{{ $s := secret `kv/a` }}{{ $d := $s.Data.data }}\n%s", body);
-        const struct template_world world = {.answer = answer, .write = write_file};
-        const struct template_options options = {.ret_missing = ret_report, .cpu_limit_msec = 600000};
+        const struct template_world world = {
+                .context = effects, .answer = answer, .write = write_file, .environment = environment};
         cleanup_secret struct secret *output = NULL;
         struct template_findings findings;
         struct template *t =
@@ -46,12 +60,36 @@ static int execute(const char *body, char **ret_report)
         int r;
 
         assert_non_null(t);
-        r = template_execute(t, &world, &options, &output, &error);
+        options.cpu_limit_msec = 600000;
+        r = template_execute(t, &world, &options, &output, ret_error);
         template_free(t);
         template_findings_done(&findings);
         return r;
 }
 
+/* With error_on_missing_key = false. */
+static int execute(const char *body, char **ret_report)
+{
+        cleanup_buf struct buf effects = BUF_INIT;
+        cleanup_free char *error = NULL;
+
+        return execute_with(body, (struct template_options){.ret_missing = ret_report}, &effects, &error);
+}
+
+/* With the default. `expected` begins the error, or is NULL. If `expected_effects` is given, it lists those of the body. */
+static void ends(const char *body, int code, const char *expected, const char *expected_effects)
+{
+        cleanup_buf struct buf effects = BUF_INIT;
+        cleanup_free char *error = NULL;
+        int r = execute_with(body, (struct template_options){.refuses_missing = true}, &effects, &error);
+
+        if (r != code || (expected && strncmp(error, expected, strlen(expected)) != 0))
+                fail_msg("%s\n  returns %d: %s\n  expected %d: %s", body, r, error, code, expected);
+        if (expected_effects)
+                assert_string_equal(buf_text(&effects) + strlen("kv/a "), expected_effects);
+}
+
+/* What error_on_missing_key = false reports fails the template by default. */
 static void reports(const char *body, const char *expected)
 {
         cleanup_free char *report = NULL;
@@ -60,6 +98,7 @@ static void reports(const char *body, const char *expected)
         if (r != 0 || strcmp(report ? report : "nothing", expected) != 0)
                 fail_msg("%s\n  returns %d and reports: %s\n  expected: %s", body, r, report ? report : "nothing",
                          expected);
+        ends(body, report ? -ENOKEY : 0, report, NULL);
 }
 
 static void printed_key_is_named_with_its_place_and_path(void **state)
@@ -186,6 +225,99 @@ static void execution_without_output_reports_nothing(void **state)
         assert_null(report);
 }
 
+static void rule_has_a_verdict_for_each_kind_and_use(void **state)
+{
+        /* The columns are a key, .Data.data, a null and a variable. */
+        static const char *const faults[MISSING_USES] = {
+                [USE_PRINTED] = "xxx-", [USE_DISCARDED] = "----",     [USE_ENCODED] = "xx--",      [USE_LOOP] = "-x--",
+                [USE_REQUEST] = "xxx-", [USE_OPTIONAL_PATH] = "----", [USE_EMPTY_SEGMENT] = "xxxx"};
+
+        (void)state;
+        for (enum missing_use use = 0; use < MISSING_USES; use++)
+                for (enum missing_kind kind = 0; kind < MISSING_KINDS; kind++)
+                        assert_int_equal(missing_is_fault(kind, use), faults[use][kind] == 'x');
+}
+
+static void error_gives_an_example_of_a_default(void **state)
+{
+        (void)state;
+        ends("{{ $d.x }}", -ENOKEY,
+             "t:2:4: $d.x is missing in kv/a; correct the template or the secret, or give an optional key a default, "
+             "as in {{ or .Data.data.KEY \"\" }}",
+             NULL);
+}
+
+static void null_fails_only_as_a_placeholder(void **state)
+{
+        static const char *const failing[] = {"{{ $d.null }}", "{{ printf `%s` $d.null | base64Encode }}",
+                                              "{{ urlquery $d.null }}", "{{ print (index $d `null`) }}",
+                                              "{{ (optionalSecret `kv/none`).Data.data.x }}"};
+        static const char *const passing[] = {"{{ sprig_dict `a` $d.null | toYAML }}", "{{ or $d.null `a` }}",
+                                              "{{ range $k, $v := $d }}{{ $k }}={{ $v }}{{ print $v }}{{ end }}",
+                                              "{{ range (optionalSecret `kv/none`).Data.data }}{{ . }}{{ end }}"};
+
+        (void)state;
+        ends(failing[0], -ENOKEY, "t:2:4: $d.null is null or absent in kv/a", NULL);
+        for (size_t i = 0; i < array_len(failing); i++)
+                ends(failing[i], -ENOKEY, NULL, NULL);
+        for (size_t i = 0; i < array_len(passing); i++)
+                ends(passing[i], 0, NULL, NULL);
+}
+
+static void loop_fails_only_over_the_data_of_kv2(void **state)
+{
+        (void)state;
+        reports("{{ range (secret `kv1/flat`).Data.data }}{{ end }}",
+                "t:2:10: (secret `kv1/flat`).Data.data is missing in kv1/flat (only KV version 2 has .Data.data; write "
+                ".Data)");
+        ends("{{ with (secret `kv1/flat`).Data }}{{ range index . `data` }}{{ end }}{{ end }}", -ENOKEY, NULL, NULL);
+        ends("{{ range .Data.data }}{{ end }}", -ENOKEY, NULL, NULL);
+        reports("{{ range (secret `kv1/flat`).Data.data }}{{ else }}none{{ end }}{{ range $d.data }}{{ end }}",
+                "nothing");
+}
+
+static void missing_key_reaches_neither_vault_nor_a_file(void **state)
+{
+        (void)state;
+        ends("{{ secret (printf `kv/%s` $d.x) }}", -ENOKEY, "t:2:27: $d.x is missing", "");
+        ends("{{ secret `kv/copy` (print `p=` $d.null) }}", -ENOKEY, NULL, "");
+        ends("{{ writeToFile (print `f` $d.x) `` `` `0600` `a` }}", -ENOKEY, NULL, "");
+        ends("{{ writeToFile `f` `` `` `0600` `a` }}{{ $d.x }}{{ $_ := secret `kv/b` }}", -ENOKEY, NULL, "kv/b ");
+        ends("{{ $_ := optionalSecret (print `kv/` $d.x) }}", 0, NULL, "kv/<nil> ");
+}
+
+static void request_waits_for_the_secret_that_its_argument_comes_from(void **state)
+{
+        (void)state;
+        ends("{{ secret `kv/copy` (print `p=` (toJSON (secret `kv/late`).Data.data.p)) }}{{ secret `kv/b` }}",
+             TEMPLATE_INCOMPLETE, NULL, "kv/late kv/b ");
+}
+
+static void discarded_output_may_lack_a_key(void **state)
+{
+        const struct template_options options = {.refuses_missing = true, .discards_output = true};
+        cleanup_buf struct buf effects = BUF_INIT;
+        cleanup_free char *error = NULL;
+
+        (void)state;
+        assert_int_equal(execute_with("{{ $d.x }}", options, &effects, &error), 0);
+        assert_int_equal(execute_with("{{ print $d.x | writeToFile `f` `` `` `0600` }}", options, &effects, &error),
+                         -ENOKEY);
+}
+
+static void unset_variable_must_not_leave_an_empty_segment(void **state)
+{
+        (void)state;
+        ends("{{ secret (printf `kv/%s/db` (env `STAGE`)) }}", -ENOKEY,
+             "t:2:31: env `STAGE` is empty, so the path would name another secret; set the variable", "");
+        ends("{{ optionalSecret (print `kv/` (env `EMPTY` | toLower) `/db`) }}", -ENOKEY, NULL, "");
+        ends("{{ $_ := secret (printf `%s/kv/db` (env `STAGE`)) }}", 0, NULL, "kv/db ");
+        ends("{{ $_ := secret (printf `kv//db%s` (env `STAGE`)) }}", 0, NULL, "kv//db ");
+        ends("{{ $_ := secret (printf `%s/db` (env `MOUNT`)) }}", 0, NULL, "kv//db ");
+        ends("{{ $_ := secret (printf `kv/%s/db` (or (env `STAGE`) ``)) }}", 0, NULL, "kv//db ");
+        ends("{{ $v := env `STAGE` }}{{ range loop 1000 }}{{ env `A` }}{{ end }}{{ printf `a//%s` $v }}", 0, NULL, "");
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -198,6 +330,14 @@ int main(void)
                 cmocka_unit_test(long_loops_lose_no_report),
                 cmocka_unit_test(cycles_and_shared_marks_are_searched_once),
                 cmocka_unit_test(execution_without_output_reports_nothing),
+                cmocka_unit_test(rule_has_a_verdict_for_each_kind_and_use),
+                cmocka_unit_test(error_gives_an_example_of_a_default),
+                cmocka_unit_test(null_fails_only_as_a_placeholder),
+                cmocka_unit_test(loop_fails_only_over_the_data_of_kv2),
+                cmocka_unit_test(missing_key_reaches_neither_vault_nor_a_file),
+                cmocka_unit_test(request_waits_for_the_secret_that_its_argument_comes_from),
+                cmocka_unit_test(discarded_output_may_lack_a_key),
+                cmocka_unit_test(unset_variable_must_not_leave_an_empty_segment),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
