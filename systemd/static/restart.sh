@@ -32,8 +32,16 @@ services_run_like() (
                 --groups="$groups" ${caps:+"--inh-caps=$caps" "--ambient-caps=$caps"} sh -s -- "$@"
 )
 
-# services_check UNIT: runs the unit's command with -check, and fails if that reports errors. Only systemd can run a command with a
-# wrapper, a variable or a quoted argument, so such a unit passes with a notice.
+# services_hold_back UNIT MESSAGES REMEDY: explains why the unit is not restarted.
+services_hold_back() {
+        cat >&2 <<END
+$2
+leasekeeper: $1 keeps running the previous version; $3, then run: systemctl restart $1
+END
+}
+
+# services_check UNIT: runs the unit's command with -check, and fails if that reports errors or a file that the new version would close.
+# Only systemd can run a command with a wrapper, a variable or a quoted argument, so such a unit passes with a notice.
 services_check() (
         unit=$1 output=
         pid=$(systemctl show --property=MainPID --value "$unit")
@@ -42,21 +50,22 @@ services_check() (
         # shellcheck disable=SC2046  # systemctl prints the arguments without quotes.
         set -- $(systemctl show --property=ExecStart --value "$unit" | sed -n '/[$]/!s/.* argv\[\]=\([^;]*\) ;.*/\1/p')
         directory=$(systemctl show --property=WorkingDirectory --value "$unit")
-        if [ "$(basename -- "$(readlink -f -- "${1:-/}")")" = leasekeeperd ] && cd "/${directory#*/}"; then
-                output=$(services_run_like "$unit" "$pid" "$@" -check 2>&1) && return
+        if [ "$(basename -- "$(readlink -f -- "${1:-/}")")" = leasekeeperd ] && cd "/${directory#*/}" &&
+                output=$(services_run_like "$unit" "$pid" "$@" -check 2>&1); then
+                # Health would not show that a reader is locked out, and a rollback would not reopen the file, so the operator decides first.
+                closed=$(printf '%s\n' "$output" | grep -F 'other users lose access') || return 0
+                services_hold_back "$unit" "$closed" "follow the warnings above"
+                return 1
         fi
         if [ "${output#*Invalid: }" = "$output" ]; then
                 echo "leasekeeper: the configuration of $unit was not checked: ${output:-its command cannot be run with -check}" >&2
                 return
         fi
-        cat >&2 <<END
-$output
-leasekeeper: $unit keeps running the previous version; correct the errors above, then run: systemctl restart $unit
-END
+        services_hold_back "$unit" "$output" "correct the errors above"
         return 1
 )
 
-# services_restart SYSTEMCTL UNITS: restarts those of the units whose configuration the new version accepts.
+# services_restart SYSTEMCTL UNITS: restarts those of the units that pass services_check.
 services_restart() {
         invoke=$1 units=$2
         set --
