@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Restarts the running agents after an upgrade. The Debian package, the RPM and the tarball all include this file.
+# Restarts the running agents after an upgrade. The Debian packages, the RPM and the tarball all include this file.
 
 services_running() {
         systemctl list-units --plain --full --no-legend --state=active,activating,reloading leasekeeperd.service 'leasekeeperd@*.service' |
@@ -65,6 +65,12 @@ services_check() (
         return 1
 )
 
+# services_invoke SYSTEMCTL ACTION UNIT...: starts or restarts units, and stops waiting for them after a while, because an agent waits
+# without limit for its required secrets. The job continues after the timeout.
+services_invoke() {
+        timeout 30 "$@" </dev/null >/dev/null
+}
+
 # services_restart SYSTEMCTL UNITS: restarts those of the units that pass services_check.
 services_restart() {
         invoke=$1 units=$2
@@ -72,7 +78,6 @@ services_restart() {
         for unit in $units; do
                 if services_check "$unit"; then set -- "$@" "$unit"; fi
         done
-        # An agent waits without limit for its required secrets. The restart continues after the timeout.
-        [ $# -eq 0 ] || timeout --foreground 30 "$invoke" try-restart "$@" >/dev/null ||
+        [ $# -eq 0 ] || services_invoke "$invoke" try-restart "$@" ||
                 echo "leasekeeper: an agent is not ready after its restart; see: systemctl status 'leasekeeperd*'" >&2
 }
