@@ -29,6 +29,17 @@ install_units = install -d $(DESTDIR)$(UNIT_DIR) && for u in $(1); do f=systemd/
         sed -E -e 's,@sbindir@,$(PREFIX)/sbin,; s,@sysconfdir@,$(SYSCONF_DIR),; /^InaccessiblePaths=/s, -$(PREFIX_TOP)( |$$),\1,' $$derive $$f \
         >$(DESTDIR)$(UNIT_DIR)/$$u && chmod 0644 $(DESTDIR)$(UNIT_DIR)/$$u || exit 1; done \
         $(if $(DESTDIR),,&& . systemd/static/reload.sh && units_adapt_reload $(UNIT_DIR) $(filter %.service,$(1)))
+# The recipes pass these paths to the shell unquoted, so that it expands a tilde. With a space, rm would get the first word as a path.
+SHELL_SPECIAL := * ? [ " ' ` \ $$ ; & | < > ( ) {
+is_unsafe_path = $(strip $(word 2,x$(1)x) $(foreach c,$(SHELL_SPECIAL),$(findstring $(c),$(1))))
+.PHONY: check-install-paths
+check-install-paths:
+	$(foreach v,DESTDIR PREFIX SYSCONF_DIR UNIT_DIR LIB_DIR DOC_DIR,$(if $(call is_unsafe_path,$($(v))), \
+	        $(error $(v) is "$($(v))"; use a path without spaces or characters that are special to the shell)))
+	$(foreach v,PREFIX SYSCONF_DIR UNIT_DIR LIB_DIR,$(if $(DESTDIR)$($(v)),,$(error $(v) is empty; set it to a directory, or omit it)))
+	$(if $(findstring leasekeeper,$(notdir $(DOC_DIR:/=))),, \
+	        $(error DOC_DIR is "$(DOC_DIR)", which make uninstall would delete; use a directory named leasekeeper))
+	$(Q). systemd/static/services.sh && services_refuse_packaged $(DESTDIR)$(PREFIX)/sbin/leasekeeperd $(DESTDIR)$(UNIT_DIR)/leasekeeperd.service
 install: install-agent $(BUILD)/notesd $(LIB)
 	install -D -m 0755 $(BUILD)/notesd $(DESTDIR)$(PREFIX)/sbin/notesd
 	$(call install_units,$(APP_UNITS))
@@ -40,7 +51,7 @@ install: install-agent $(BUILD)/notesd $(LIB)
 	install -d $(DESTDIR)$(LIB_DIR)/pkgconfig
 	sed 's,@prefix@,$(PREFIX),; s,@libdir@,$(LIB_DIR),; s,@version@,$(VERSION),' common/client/leasekeeper.pc.in \
 	        >$(DESTDIR)$(LIB_DIR)/pkgconfig/leasekeeper.pc
-install-agent: $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
+install-agent: check-install-paths $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
 	install -D -m 0755 $(BUILD)/leasekeeperd $(DESTDIR)$(PREFIX)/sbin/leasekeeperd
 	install -D -m 0755 $(BUILD)/leasekeeper $(DESTDIR)$(PREFIX)/bin/leasekeeper
 	install -D -m 0644 -t $(DESTDIR)$(DOC_DIR)/examples $(DOC_EXAMPLES)
@@ -59,9 +70,13 @@ install-agent: $(BUILD)/leasekeeperd $(BUILD)/leasekeeper
 	for p in $(MAN_PAGES); do to=$(DESTDIR)$(PREFIX)/share/man/man$${p##*.}/$${p##*/}; \
 	        install -d $${to%/*} && sed '$(DOC_PATHS)' $$p >$$to && chmod 0644 $$to || exit 1; done
 # What an operator wrote under /etc stays, including the links of systemctl enable, so that a new make install starts at boot again.
-uninstall:
+# The agent's program shows that PREFIX is that of an installation, so it is removed last.
+uninstall: check-install-paths
+ifeq ($(wildcard $(DESTDIR)$(PREFIX)/sbin/leasekeeperd),)
+	@echo 'uninstall: Leasekeeper is not installed in $(DESTDIR)$(PREFIX), so nothing was removed; set the PREFIX that you installed with'
+else
 	$(if $(DESTDIR),,systemd/uninstall.sh '$(PREFIX)' '$(UNIT_DIR)')
-	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,sbin/leasekeeperd sbin/notesd bin/leasekeeper lib/sysusers.d/leasekeeper.conf \
+	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,sbin/notesd bin/leasekeeper lib/sysusers.d/leasekeeper.conf \
 	        lib/tmpfiles.d/leasekeeper.conf include/leasekeeper.h) \
 	        $(addprefix $(DESTDIR)$(LIB_DIR)/,$(notdir $(LIB)) libleasekeeper.so pkgconfig/leasekeeper.pc) $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(AGENT_UNITS) $(APP_UNITS))
 	rm -f $(foreach p,$(MAN_PAGES),$(DESTDIR)$(PREFIX)/share/man/man$(subst .,,$(suffix $(p)))/$(notdir $(p)))
@@ -70,5 +85,7 @@ uninstall:
 	rmdir $(addprefix $(DESTDIR)$(UNIT_DIR)/,$(dir $(AGENT_WANTS))) 2>/dev/null || :
 	rm -rf $(DESTDIR)$(DOC_DIR)
 	$(if $(DESTDIR),,[ ! -w /run/systemd/system ] || systemctl daemon-reload)
+	rm -f $(DESTDIR)$(PREFIX)/sbin/leasekeeperd
+endif
 deb:
 	$(Q)systemd/make-deb.sh $(VERSION)

@@ -114,6 +114,7 @@ install_files() {
         trap - EXIT
 }
 
+services_refuse_packaged "$(target_of sbin/leasekeeperd)" "$(target_of lib/systemd/system/leasekeeperd.service)"
 if [ "$action" = install ]; then
         ! $has_package || fail "the agent is already installed in /usr; upgrade its package instead, or remove that first"
         is_first=true

@@ -2,10 +2,26 @@
 # What install.sh, the RPM and make uninstall do to the running system. It matches the Debian package's maintainer scripts.
 
 TMPFILES_LINK=/etc/tmpfiles.d/leasekeeper.conf
+# The units are listed, because a site's own unit, such as leasekeeperd-exporter.service, may have a similar name.
+AGENT_UNITS='leasekeeperd.socket leasekeeperd@*.socket leasekeeperd-credential.socket leasekeeperd-netlink.socket
+        leasekeeperd-netlink@*.socket leasekeeperd.service leasekeeperd@*.service'
 
 has_systemd() {
         [ -d /run/systemd/system ]
 }
+
+# services_refuse_packaged FILE...: fails if the agent's package has installed one of the files, under this path or another.
+services_refuse_packaged() (
+        for file; do
+                [ -e "$file" ] || continue
+                { dpkg-query -L leasekeeper-agent || rpm -ql leasekeeper-agent; } 2>/dev/null | while read -r packaged; do
+                        # shellcheck disable=SC3013  # Every shell has -ef.
+                        [ "$packaged" -ef "$file" ] || continue
+                        echo "leasekeeper: $file belongs to the package leasekeeper-agent; use the package manager, or change PREFIX or UNIT_DIR" >&2
+                        exit 1
+                done || exit
+        done
+)
 
 # services_install PREFIX: creates the users and directories, and restarts the agents that are running. The sockets and mounts are
 # left alone, so that clients wait instead of failing, and the state survives.
@@ -33,26 +49,39 @@ services_enable() {
         fi
 }
 
+# services_stop_units SYSTEMCTL: a plain name would be an error if its unit is missing, so only the loaded units are named.
+services_stop_units() (
+        set -f
+        # shellcheck disable=SC2086  # a list of patterns
+        loaded=$(systemctl list-units --plain --full --no-legend $AGENT_UNITS | while read -r unit _; do echo "$unit"; done)
+        # shellcheck disable=SC2086  # a list of names
+        [ -z "$loaded" ] || "$1" stop $loaded
+)
+
 # Stops the agents and deletes their state, which holds the token.
 services_stop() {
         if has_systemd; then
-                systemctl stop 'leasekeeperd*.socket' 'leasekeeperd*.service' || return
+                services_stop_units systemctl || return
                 for directory in /run/leasekeeper /run/leasekeeper.d; do
                         # A program that has a file open keeps the tmpfs busy, so it is emptied first.
-                        [ ! -d $directory ] || find $directory -mindepth 1 -delete
+                        # A file system that is mounted below it is not ours.
+                        [ ! -d $directory ] || find $directory -xdev -mindepth 1 -delete || :
                         if mountpoint -q $directory; then umount -l $directory; fi
-                        rm -rf $directory
+                        [ ! -d $directory ] || find $directory -xdev -delete || :
                 done
         fi
 }
 
 # Runs before the files are removed. It keeps the configuration and the users.
-services_remove() {
+services_remove() (
+        cd / # The patterns must not match files in the working directory.
         services_stop || return
-        rm -f /etc/systemd/system/*.wants/leasekeeperd*.service /etc/systemd/system/*.wants/leasekeeperd*.socket \
-                /etc/systemd/system/*.wants/run-leasekeeper*.mount
+        for unit in $AGENT_UNITS run-leasekeeper.mount run-leasekeeper.d.mount; do
+                # shellcheck disable=SC2086  # a pattern
+                rm -f /etc/systemd/system/*.wants/$unit
+        done
         rmdir /etc/systemd/system/leasekeeperd*.wants 2>/dev/null || :
-}
+)
 
 # Runs after the files have been removed.
 services_forget() {

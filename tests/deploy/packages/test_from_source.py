@@ -54,6 +54,18 @@ def test_uninstall_stops_the_daemons_that_it_removes(running):
     running.app.add("installed again")
 
 
+def test_uninstall_spares_a_mounted_directory_and_a_unit_with_a_similar_name(running):
+    box = running.box
+    box.sh("mkdir /srv/app /run/leasekeeper/app && echo mine >/srv/app/data && mount --bind /srv/app /run/leasekeeper/app")
+    box.put("/etc/systemd/system/leasekeeperd-exporter.service", "[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\n")
+    box.sh("systemctl enable --now leasekeeperd-exporter")
+    box.sh(f"{MAKE}make uninstall")
+    box.sh(f"{MAKE}. systemd/static/services.sh && services_remove")  # The tarball and the RPM also disable the units.
+    assert box.sh("cat /srv/app/data") == "mine\n" and box.is_active("leasekeeperd-exporter")
+    assert box.sh("ls /etc/systemd/system/multi-user.target.wants | grep leasekeeper") == "leasekeeperd-exporter.service\n"
+    assert box.sh("find /run -name tokens.json") == ""
+
+
 def test_units_reload_without_the_kill_program(running):
     box = running.box
     box.sh("rm /bin/kill && ! systemctl reload leasekeeperd")
@@ -67,6 +79,7 @@ def test_uninstall_leaves_the_daemons_to_a_package(running, debs):
     box = running.box
     box.install(debs, "dpkg -i --force-confold")
     logins = running.logins()
+    assert "belongs to the package leasekeeper-agent" in box.try_sh(f"{MAKE}make uninstall PREFIX=/usr").stderr
     assert "also installed as a package" in box.sh(f"{MAKE}make uninstall")
     assert all(box.is_active(unit) for unit in UNITS)
     box.sh(f"systemctl restart {' '.join(UNITS)}")
