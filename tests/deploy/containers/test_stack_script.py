@@ -21,6 +21,7 @@ case $* in
 version* | "compose version") ;;
 info*) echo "$ENGINE" ;;
 "volume inspect"*) [ -n "${VOLUME:-}" ] && echo "$VOLUME" ;;
+"volume ls"*) echo "${PROJECT_VOLUMES-${RUNNING:+leasekeeper_db-socket}}" ;;
 "image inspect"*) case " debian:bookworm-slim ${IMAGES:-} " in *" $3 "*) ;; *) exit 1 ;; esac ;;
 ps*) for service in ${RUNNING:-}; do echo "id-of-$service $service"; done ;;
 *" config") for service in agent vault; do printf '  %s:\\n    user: x\\n    image: %s\\n' $service "$PREFIX/$service:1"; done ;;
@@ -59,6 +60,24 @@ def test_down_refuses_an_unclear_request(script):
     assert "VOLUMES=keep is not valid" in one_line(done.stderr) and not calls
 
 
+@pytest.mark.parametrize("command", ["down", "up"])
+@pytest.mark.parametrize(("running", "volumes"), [("app db", ""), ("", "shop_db-data")])
+def test_another_project_of_that_name_is_left_alone(script, command, running, volumes):
+    done, calls = script(command, COMPOSE_PROJECT_NAME="shop", RUNNING=running, PROJECT_VOLUMES=volumes, VOLUMES="1")
+    assert "project shop exists and is not this stack" in one_line(done.stderr) and not calls
+
+
+def test_no_command_runs_in_a_container_of_another_project(script):
+    done, calls = script("rotate", RUNNING="agent db", PROJECT_VOLUMES="leasekeeper_state")
+    assert done.returncode == 1 and not calls
+    assert script("rotate", RUNNING="agent db")[1] == ["exec -i id-of-agent leasekeeper rotate"]
+
+
+def test_down_spares_other_services_in_the_project_of_the_stack(script):
+    done, [call] = script("down", COMPOSE_PROJECT_NAME="shop", RUNNING="db web", PROJECT_VOLUMES="shop_db-data shop_vault-seal")
+    assert done.returncode == 0 and call.endswith(" down")
+
+
 @pytest.mark.parametrize(("variables", "has_noswap"), [
     ({"ENGINE": "6.4.0-1-amd64 [name=seccomp,profile=default]"}, True),
     ({"ENGINE": "6.1.0 []"}, False),
@@ -95,6 +114,14 @@ def test_up_opens_only_the_shipped_configuration_to_the_containers(script, tmp_p
     assert opened == {f"./{path}" for path in mounted}
     directories = {parent for path in mounted for parent in (compose / path).parents if compose in parent.parents}
     assert all(directory.stat().st_mode & 0o5 == 0o5 for directory in directories - {compose / "grafana"})
+
+
+def test_up_does_not_open_a_file_behind_a_link(script, tmp_path):
+    private = tmp_path / "private.hcl"
+    private.touch(0o600)
+    (tmp_path / "compose/agent/agent.hcl").unlink()
+    (tmp_path / "compose/agent/agent.hcl").symlink_to(private)
+    assert script("up")[1][-1] == "up -d" and private.stat().st_mode & 0o777 == 0o600
 
 
 @pytest.mark.parametrize(("command", "running", "stopped"), [("rotate", "db vault", "agent"), ("vault-revoke", "db", "vault"),
@@ -156,3 +183,12 @@ def test_sidecar_refuses_before_it_builds_or_writes(script, tmp_path, variables,
 def test_every_long_running_service_returns_after_a_crash_of_the_engine(path):
     services = yaml.safe_load(read_page(path))["services"]
     assert {service["restart"] for name, service in services.items() if name != "provisioner"} == {"always"}
+
+
+def test_sidecar_does_not_close_an_empty_system_directory(script, tmp_path):
+    """The script sees a /mnt of its own."""
+    command = f"""mount -t tmpfs -o mode=0755 tmpfs /mnt && sidecar() {{ DIR=$1 {sys.executable} -B {tmp_path}/compose/stack.py sidecar; }}
+        ! sidecar /mnt/ 2>&1 && sidecar /mnt/myapp >/dev/null && stat -c %a /mnt /mnt/myapp"""
+    env = {"PATH": f"{tmp_path}:/usr/bin:/bin", "CALLS": str(tmp_path / "calls"), "PREFIX": "localhost/leasekeeper"}
+    refusal, *modes = run("unshare", "--mount", "sh", "-c", command, env=env).splitlines()
+    assert "/mnt would be closed to all other users" in refusal and modes == ["755", "700"]
