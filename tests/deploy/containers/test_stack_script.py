@@ -187,7 +187,8 @@ def test_every_long_running_service_returns_after_a_crash_of_the_engine(path):
 
 def test_sidecar_does_not_close_an_empty_system_directory(script, tmp_path):
     """The script sees a /mnt of its own."""
-    command = f"""mount -t tmpfs -o mode=0755 tmpfs /mnt && sidecar() {{ DIR=$1 {sys.executable} -B {tmp_path}/compose/stack.py sidecar; }}
+    command = f"""mount -t tmpfs -o mode=0755 tmpfs /mnt || exit
+        sidecar() {{ DIR=$1 {sys.executable} -B {tmp_path}/compose/stack.py sidecar; }}
         ! sidecar /mnt/ 2>&1 && sidecar /mnt/myapp >/dev/null && stat -c %a /mnt /mnt/myapp"""
     env = {"PATH": f"{tmp_path}:/usr/bin:/bin", "CALLS": str(tmp_path / "calls"), "PREFIX": "localhost/leasekeeper"}
     refusal, *modes = run("unshare", "--mount", "sh", "-c", command, env=env).splitlines()

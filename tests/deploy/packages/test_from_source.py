@@ -57,7 +57,8 @@ def test_uninstall_stops_the_daemons_that_it_removes(running):
 def test_uninstall_spares_a_mounted_directory_and_a_unit_with_a_similar_name(running):
     box = running.box
     box.sh("mkdir /srv/app /run/leasekeeper/app && echo mine >/srv/app/data && mount --bind /srv/app /run/leasekeeper/app")
-    box.put("/etc/systemd/system/leasekeeperd-exporter.service", "[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\n")
+    box.put("/etc/systemd/system/leasekeeperd-exporter.service",
+            "[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\n")
     box.sh("systemctl enable --now leasekeeperd-exporter")
     box.sh(f"{MAKE}make uninstall")
     box.sh(f"{MAKE}. systemd/static/services.sh && services_remove")  # The tarball and the RPM also disable the units.

@@ -57,10 +57,12 @@ def test_purge_leaves_the_agent_that_replaced_the_package(own_box, debs):
     box = start_agent(own_box, [debs.agent])
     units = "/usr/local/lib/systemd/system"
     box.sh(f"mkdir -p {units} && cp /usr/sbin/leasekeeperd /usr/local/sbin/ && cp /usr/bin/leasekeeper /usr/local/bin/ && "
-           "cd /lib/systemd/system && cp leasekeeperd.socket /var/tmp/ && sed s,/usr/,/usr/local/, leasekeeperd.service >/var/tmp/unit")
+           "cd /lib/systemd/system && cp leasekeeperd.socket /var/tmp/ && "
+           "sed s,/usr/,/usr/local/, leasekeeperd.service >/var/tmp/unit")
     box.sh("dpkg -r leasekeeper-agent")
     assert not box.is_active("leasekeeperd")
-    box.sh(f"test ! -e /run/leasekeeper && mv /var/tmp/unit {units}/leasekeeperd.service && mv /var/tmp/leasekeeperd.socket {units}/ && "
+    box.sh("test ! -e /run/leasekeeper")
+    box.sh(f"mv /var/tmp/unit {units}/leasekeeperd.service && mv /var/tmp/leasekeeperd.socket {units}/ && "
            "systemctl daemon-reload && systemctl enable --now leasekeeperd")
     with Unchanged(own_box):
         assert "/usr/local/sbin/leasekeeperd is also installed" in box.sh("dpkg -P leasekeeper-agent")

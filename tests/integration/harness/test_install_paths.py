@@ -41,7 +41,7 @@ def test_empty_path_is_refused(tmp_path, variable):
     assert done.returncode != 0 and f"{variable} is " in done.stderr
 
 
-@pytest.mark.parametrize("prefix", ["", "/home/josé@example.org/.local", "/opt/leasekeeper-2.0~rc1+b2"])
+@pytest.mark.parametrize("prefix", ["", "/users/josé@example.org/.local", "/opt/leasekeeper-2.0~rc1+b2"])
 def test_unusual_prefix_is_uninstalled(tmp_path, prefix):
     ours = create(tmp_path / f"./{prefix}/sbin/leasekeeperd", tmp_path / f"./{prefix}/share/doc/leasekeeper/README.md")
     assert make(tmp_path, "uninstall", f"DESTDIR={tmp_path}", f"PREFIX={prefix}").returncode == 0
