@@ -184,11 +184,23 @@ static void note_action(struct trial *t)
                 check_note(t->row, CHECK_DIFFERS, "its %s would run", action);
 }
 
+/* This is known even for a template that cannot be rendered. The row keeps the reason for that. */
+static void note_access(struct check_row *row, const struct render_file *f, const char *bytes, size_t len)
+{
+        const struct render_forecast forecast = render_file_forecast(f, bytes, len);
+        cleanup_free char *reasons = mem_strdup(buf_text(&row->reasons));
+
+        if (!forecast.is_announced)
+                return;
+        if (*reasons)
+                check_note(row, CHECK_DIFFERS, "%s", reasons);
+        check_note(row, CHECK_DIFFERS, RENDER_FILE_CLOSED);
+}
+
 static void check_one(struct trial *t)
 {
         const struct render_config *c = t->pass.cfg;
-        const struct render_file f = {
-                .path = c->destination, .owner = {c->uid, c->gid, c->mode}, .create_folders = c->create_folders};
+        struct render_file f = render_file_of(c);
         cleanup_secret struct secret *output = NULL;
         cleanup_free char *error = NULL;
         int r;
@@ -202,11 +214,14 @@ static void check_one(struct trial *t)
                 list_unwritten(t);
         if (c->is_variable && r == 0)
                 check_variable(t, output);
+        f.has_secret = t->pass.has_private_input || r == TEMPLATE_INCOMPLETE;
         if (c->is_variable || c->is_overruled)
                 check_note(t->row, CHECK_OK, "rendered");
         else
                 compare(t->row, &f, r == 0 ? secret_bytes(output) : NULL, secret_len(output));
         note_action(t);
+        if (!c->is_variable && !c->is_overruled)
+                note_access(t->row, &f, r == 0 ? secret_bytes(output) : NULL, secret_len(output));
         check_command(t->row, c->command, c->destination);
         check_hooks(t->row, &c->hooks);
         if (r == 0 && memmem(secret_bytes(output), secret_len(output), NO_VALUE, strlen(NO_VALUE)))

@@ -95,17 +95,17 @@ static void fail(struct render *r, char *error)
 static void write_output(struct render *r, const struct secret *output, const struct render_pass *p)
 {
         const struct render_config *c = r->cfg;
-        const struct render_file f = {.path = c->destination,
-                                      .owner = {c->uid, c->gid, c->mode},
-                                      .create_folders = c->create_folders,
-                                      .last = r->target.has_owner ? &r->target.owner : NULL,
-                                      .last_acl = r->target.acl,
-                                      .is_restore = r->target.restore == RESTORE_DUE,
-                                      .in_place = c->in_place,
-                                      .backup = c->backup};
+        struct render_file f = render_file_of(c);
         cleanup_free char *error = NULL;
         int err;
 
+        f.last = r->target.has_owner ? &r->target.owner : NULL;
+        f.last_acl = r->target.acl;
+        f.is_restore = r->target.restore == RESTORE_DUE;
+        f.has_secret = p->has_private_input;
+        /* At any other time, a command that opens the file again would run at every render. */
+        f.may_close = !r->has_written || r->written_perms != c->mode;
+        f.access = &r->access;
         target_save_ahead(&r->target, p->snapshot);
         if (c->is_overruled)
                 err = secret_len(output) > 0 ? 0 : RENDER_FILE_SAME;
@@ -123,6 +123,7 @@ static void write_output(struct render *r, const struct secret *output, const st
         else if (err != RENDER_FILE_SAME)
                 log_info("template %s rendered", c->destination);
         r->has_written = true;
+        r->written_perms = c->mode;
         r->wants_fresh = false;
         r->target.version += err != RENDER_FILE_SAME;
         target_written(&r->target, p->snapshot, err != RENDER_FILE_SAME);

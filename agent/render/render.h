@@ -4,6 +4,7 @@
 
 #include "agent/output/target.h"
 #include "agent/render/render_config.h"
+#include "agent/render/render_file.h"
 
 #define RENDER_MISSING_KEYS \
         "the output for %s lacks a value: %s; correct the template or the secret, or give a default with `or`"
@@ -12,6 +13,8 @@ struct render {
         struct target target;
         const struct render_config *cfg;
         struct file_watch *watch; /* of `files`; NULL: it reads none */
+        struct render_access access;
+        mode_t written_perms; /* The configured mode at its last write; valid with has_written. */
         char **files;
         char **written;          /* by writeToFile, in the last complete pass; NULL: none */
         struct secret *variable; /* of an env_template: "NAME=value"; NULL: none yet */

@@ -18,10 +18,12 @@ static const char *describe_destination(const struct target *t, bool is_writing)
 json_t *render_describe(const struct target *t, bool is_writing)
 {
         const char *destination = describe_destination(t, is_writing), *kv1_text = ((const struct render *)t)->kv1_text;
+        json_t *lost_owner = ((const struct render *)t)->access.has_lost_owner ? json_true() : NULL;
 
-        if (!destination && !kv1_text)
+        if (!destination && !kv1_text && !lost_owner)
                 return NULL;
-        return json_pack("{s:s*, s:s*}", "destination", destination, "kv1_text", kv1_text);
+        return json_pack("{s:s*, s:s*, s:o*}", "destination", destination, "kv1_text", kv1_text, "lost_owner",
+                         lost_owner);
 }
 
 /* Releases up to 0.6.0 did not save "destination". Their records list leases only for a file that was written. */
@@ -35,6 +37,7 @@ void render_on_record(struct render *r, const json_t *record)
                 r->target.presence = FILE_WRITTEN;
         if (json_str(record, "kv1_text"))
                 r->kv1_text = mem_strdup(json_str(record, "kv1_text"));
+        r->access.has_lost_owner = json_is_true(json_object_get(record, "lost_owner"));
 }
 
 /*

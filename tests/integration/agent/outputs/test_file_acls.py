@@ -75,6 +75,10 @@ class Site:
         self.blocks.append(f'template {{\n destination = "{path}"\n contents = "{VALUE}"\n {keys}\n}}\n')
         return path
 
+    def keep_open(self):
+        """In a pod, a world-readable file stays so, and only its ACL can keep a user out."""
+        self.agent.env["KUBERNETES_SERVICE_HOST"] = "127.0.0.1"
+
     def secret(self, file, directory, keys=""):
         outputs = f'file "{file}" {{ {keys} }}\n directory "{directory}" {{ {keys} }}'
         self.blocks.append(f'secret "app" {{\n path = "kv/app"\n refresh = "1s"\n {outputs}\n}}\n')
@@ -126,6 +130,7 @@ def backups(expected):
 
 
 def test_template_and_its_backup_admit_nobody_new(site):
+    site.keep_open()
     paths = {name: site.template(site.file(name, case), "backup = true") for name, case in TEMPLATES.items()}
     expected = {paths[name]: case.readers for name, case in TEMPLATES.items()}
     assert all(set(expected[path].split()) <= readers for path, readers in site.access(expected).items())
@@ -141,6 +146,7 @@ def test_template_and_its_backup_admit_nobody_new(site):
 @pytest.mark.parametrize("damage", ["deleted", "replaced", "replaced, with in_place"])
 def test_restored_template_admits_nobody_new(site, damage):
     """Each file is up to date at the start, so it keeps its ACL until it is damaged."""
+    site.keep_open()
     keys = "in_place = true" if "in_place" in damage else ""
     expected = {site.template(site.file(name, case), keys): case.readers for name, case in TEMPLATES.items()}
     for path in expected:
@@ -159,7 +165,16 @@ def test_restored_template_admits_nobody_new(site, damage):
     site.assert_readers(expected)
 
 
+@pytest.mark.parametrize("keys", ["backup = true", "in_place = true"])
+def test_file_that_is_closed_still_refuses_a_banned_member(site, keys):
+    path = site.template(site.file("banned", Case(f"u::6 u:{BANNED}:0 g::4 m::4 o::4", "")), keys)
+    expected = {path: "staff"}
+    site.start(path)
+    site.assert_readers(expected | (backups(expected) if "backup" in keys else {}))
+
+
 def test_file_that_is_written_in_place_keeps_its_acl(site):
+    site.keep_open()
     paths = [site.template(site.file(name, case), "in_place = true") for name, case in TEMPLATES.items()]
     before = site.access(paths), site.access(paths, "-w")
     site.start(*paths)
@@ -195,6 +210,7 @@ def test_configured_mode_decides_for_every_kind_of_output(site):
 
 @pytest.mark.parametrize("site", ["cap_chown"], indirect=True)
 def test_file_that_is_given_away_admits_nobody_new(site):
+    site.keep_open()
     expected = {site.template(site.file(name, case), 'user = "64470"'): case.readers for name, case in TEMPLATES.items()}
     site.start(*expected)
     site.change("second", *expected)

@@ -1,0 +1,96 @@
+/* agent/render/render_exposure.c: the warnings about who can read the files of templates. */
+#include "agent/render/render_exposure.h"
+
+#include <string.h>
+
+#include "agent/config/config_flags.h"
+#include "agent/config/config_read.h"
+#include "agent/render/render.h"
+#include "agent/render/render_file.h"
+#include "agent/render/render_mode_facts.h"
+#include "agent/template/template.h"
+#include "common/mem.h"
+
+#define NAMED_MAX 20
+
+void render_tally_add(struct render_tally *t, const struct render_config *c)
+{
+        if (t->len++ == 0)
+                t->first = c;
+}
+
+char *render_tally_text(const struct render_tally *t, const char *warning)
+{
+        cleanup_free char *others = t->len > 1 ? mem_printf(" and %zu others", t->len - 1) : mem_strdup("");
+
+        return t->len > 0 ? mem_printf("template: \"%.200s\"%s: %s", t->first->destination, others, warning) : NULL;
+}
+
+/* Does the template list a path in Vault, or include a private file whose path is a literal? */
+static bool reads_other_secrets(const struct render_config *c)
+{
+        struct template_findings findings = {0};
+        struct template *t = c->text ? render_parse(c, &findings) : NULL;
+        size_t len = 0;
+        const struct template_call *calls = t ? template_calls(t, &len) : NULL;
+        bool is_found = false;
+
+        for (size_t i = 0; i < len && !is_found; i++) {
+                const char *path = calls[i].literals[0];
+                struct stat st;
+
+                if (strcmp(calls[i].function, "file") == 0)
+                        is_found = path && stat(path, &st) == 0 && render_mode_is_private(path, &st);
+                else
+                        is_found = strcmp(calls[i].function, "secrets") == 0;
+        }
+        template_findings_done(&findings);
+        template_free(t);
+        return is_found;
+}
+
+/* Return: borrowed: what the next start will do that the operator should know beforehand, or NULL. */
+static const char *change_of(const struct render_file *f, const struct render_forecast *forecast)
+{
+        if (forecast->is_announced)
+                return RENDER_FILE_CLOSED;
+        if (forecast->closes_old && f->owner.mode != MODE_UNSET)
+                return "the file is world-readable now, and the next start applies perms even if its content is "
+                       "unchanged";
+        return NULL;
+}
+
+void render_exposure_check(struct config_reader *r, const struct renders_config *all)
+{
+        const bool is_check = config_flags()->is_check;
+        struct render_tally exposed = {0}, unnamed = {0};
+        cleanup_free char *of_exposed = NULL, *of_unnamed = NULL;
+        size_t named = 0;
+
+        for (size_t i = 0; i < all->len; i++) {
+                const struct render_config *c = &all->items[i];
+                struct render_file f = render_file_of(c);
+                struct render_forecast forecast;
+                const char *change;
+
+                if (!c->destination || c->is_variable || c->is_overruled)
+                        continue;
+                f.has_secret = c->asks_secrets || (is_check && reads_other_secrets(c));
+                if (!f.has_secret && !is_check)
+                        continue;
+                forecast = render_file_forecast(&f, NULL, 0);
+                if (forecast.verdict == MODE_EXPOSED)
+                        render_tally_add(&exposed, c);
+                change = is_check ? change_of(&f, &forecast) : NULL;
+                if (forecast.is_announced && is_check && ++named > NAMED_MAX)
+                        render_tally_add(&unnamed, c);
+                else if (change)
+                        config_warn_at(r, c->where, "template: \"%.200s\": %s", c->destination, change);
+        }
+        of_unnamed = render_tally_text(&unnamed, RENDER_FILE_CLOSED "; -check=live names each file");
+        if (of_unnamed)
+                config_warn_at(r, unnamed.first->where, "%s", of_unnamed);
+        of_exposed = render_tally_text(&exposed, RENDER_FILE_EXPOSED);
+        if (of_exposed)
+                config_warn_at(r, exposed.first->where, "%s", of_exposed);
+}

@@ -1,0 +1,268 @@
+"""Without perms, a template's secret is closed to other users, and its likely reader keeps access. test_render_mode.c has the rule."""
+
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+from daemons import Agent
+from servers import wait_until
+from vault import FakeVault
+
+pytestmark = pytest.mark.quick
+
+APP, STRANGER = 64481, 64482
+SECRET = "{{ (secret `kv/app`).Data.p }}"
+CERTIFICATE = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+CLOSED, EXPOSED = "other users lose access", "every local user can read"
+
+
+class Site:
+    """An agent whose outputs are in a directory that every user can enter."""
+
+    def __init__(self, scratch, vault, user):
+        self.vault, self.agent = vault, Agent(scratch, vault.address, user=user)
+        self.top = Path(scratch.folder(f"{self.agent.name}-open", self.agent.uid, 0o755))
+        self.blocks = [f'listener "unix" {{ address = "{self.agent.socket}" }}',
+                       'template_config { static_secret_render_interval = "1s" }']
+        vault.model.kv["kv/app"] = {"p": "first", "ca": CERTIFICATE}
+
+    def template(self, name, keys="", text=SECRET):
+        path = self.top / name
+        self.blocks.append(f'template {{\n destination = "{path}"\n contents = "{text}"\n {keys}\n}}')
+        self.agent.configure("\n".join(self.blocks))
+        return path
+
+    def make(self, name, mode, text=None, owner=(-1, -1)):
+        """Create a file, or a directory if there is no text."""
+        path = self.top / name
+        if text is None:
+            path.mkdir()
+        else:
+            path.write_text(text)
+        os.chown(path, *owner)
+        path.chmod(mode)
+        return path
+
+    def change(self, value, *paths):
+        self.vault.model.kv["kv/app"] = {"p": value, "ca": CERTIFICATE}
+        wait_until(f"{value} in each file", lambda: all(path.read_text() == value for path in paths))
+
+    def named(self, text, words):
+        """Return the names of the files that the lines with these words are about."""
+        lines = [line.partition(f"{self.top}/")[2] for line in text.splitlines() if words in line]
+        return sorted(line.split()[0].rstrip('":') for line in lines)
+
+
+@pytest.fixture
+def site(request, scratch):
+    with FakeVault(tls=False) as vault:
+        made = Site(scratch, vault, scratch.ids.agent if getattr(request, "param", "") == "unprivileged" else None)
+        yield made
+        made.agent.stop()
+
+
+unprivileged = pytest.mark.parametrize("site", ["unprivileged"], indirect=True)
+
+
+def mode(path):
+    return path.stat().st_mode & 0o777
+
+
+def can_read(uid, path):
+    return subprocess.run(["test", "-r", path], user=uid, group=uid, extra_groups=[], cwd="/", check=False).returncode == 0
+
+
+def require(*command):
+    if subprocess.run(command, capture_output=True, check=False).returncode:
+        pytest.skip(f"needs {' '.join(command)}")
+
+
+def test_only_secrets_that_every_user_could_read_are_closed(site):
+    site.make("private", 0o750)
+    (site.top / "link").symlink_to(site.make("private/below", 0o755))
+    inputs = {"key": site.make("key", 0o600, "x"), "hidden": site.make("private/key", 0o644, "x"), "motd": site.make("motd", 0o644, "x")}
+    for name, path in inputs.items():
+        site.template(f"with-{name}", text=f"{{{{ file `{path}` }}}}")
+    site.template("secret")
+    site.template("new/secret")
+    site.template("group", f'group = "{os.getegid()}"')
+    site.template("perms", 'perms = "0644"')
+    site.template("link/secret")
+    site.template("plain", text="no secret")
+    site.make("ca", 0o644, CERTIFICATE)
+    site.template("ca", text="{{ (secret `kv/app`).Data.ca }}")
+    announced = ["new/secret", "secret", "with-hidden", "with-key"]
+
+    check = site.agent.check()
+    assert check.returncode == 0 and site.named(check.stdout, CLOSED) == announced
+    assert site.named(check.stdout, EXPOSED) == ["perms"]
+    site.agent.start()
+    assert {mode(site.top / name) for name in [*announced, "group"]} == {0o640}
+    assert {mode(site.top / name) for name in ("with-motd", "perms", "link/secret", "plain", "ca")} == {0o644}
+    assert site.named(site.agent.log(), CLOSED) == announced
+    assert CLOSED not in site.agent.check().stdout
+
+
+def test_check_counts_the_files_that_it_does_not_name(site):
+    for number in range(25):
+        site.template(f"out{number}")
+    lines = [line for line in site.agent.check().stdout.splitlines() if CLOSED in line]
+    assert len(lines) == 21 and 'out20" and 4 others' in lines[-1]
+
+
+def test_unchanged_file_is_closed_with_its_backup_and_runs_its_command_once(site):
+    path, backup = site.make("out", 0o644, "first"), site.make("out.bak", 0o644, "earlier")
+    site.template("out", 'backup = true\n command = "echo >> @/ran"')
+    live = site.agent.check("-check=live")
+    assert live.returncode == 3
+    assert f"differs: the mode would change from 0644 to 0640; its command would run; {CLOSED}" in live.stdout
+    site.agent.start().wait_file("ran")
+    assert (mode(path), mode(backup), backup.read_text()) == (0o640, 0o640, "earlier")
+    site.agent.stop()
+    assert site.agent.check("-check=live").returncode == 0
+    assert site.agent.run("-exit-after-auth") == 0
+    assert site.agent.read("ran") == "\n" and CLOSED not in site.agent.log()
+
+
+def test_live_check_announces_a_file_that_it_cannot_render(site):
+    site.template("out", text="{{ (secret `database/creds/db`).Data.username }}")
+    live = site.agent.check("-check=live")
+    assert live.returncode == 3 and site.named(live.stdout, "differs: ") == ["out"]
+    assert CLOSED in live.stdout.partition("differs: ")[2]
+
+
+def test_new_perms_close_an_unchanged_file_at_a_reload(site):
+    path, backup = site.template("out", 'backup = true\n perms = "0644"'), site.make("out.bak", 0o644, "earlier")
+    site.agent.start().edit("0644", "0600")
+    assert site.named(site.agent.check().stdout, "the next start applies perms") == ["out"]
+    site.agent.process.popen.send_signal(signal.SIGHUP)
+    wait_until("both files to be closed", lambda: (mode(path), mode(backup)) == (0o600, 0o640))
+
+
+def test_backup_of_a_private_file_is_closed_without_a_command(site):
+    site.make("out", 0o600, "first")
+    backup = site.make("out.bak", 0o644, "earlier")
+    site.template("out", 'backup = true\n command = "echo >> @/ran"')
+    assert site.agent.run("-exit-after-auth") == 0
+    assert mode(backup) == 0o640 and not site.agent.read("ran")
+
+
+def test_command_may_open_the_file_again(site):
+    path = site.template("out", f'command = "chmod 644 {site.top}/out && echo >> @/ran"')
+    site.agent.start().wait_file("ran")
+    site.template("marker")
+    site.agent.process.popen.send_signal(signal.SIGHUP)
+    wait_until("the reload", (site.top / "marker").exists)
+    assert mode(path) == 0o644
+    site.change("second", path)
+    assert len(site.agent.wait_file("ran", 2)) == 2
+    assert site.named(site.agent.log(), CLOSED) == ["marker", "out"]
+
+
+def test_file_is_closed_when_it_gets_its_first_secret(site):
+    site.vault.model.kv["kv/app"] = {"p": ""}
+    path = site.template("out")
+    site.agent.start()
+    assert mode(path) == 0o644
+    site.change("second", path)
+    assert mode(path) == 0o640
+    site.agent.wait_log(f"{path}: {CLOSED}")
+
+
+def test_file_in_a_pod_stays_open(site):
+    path = site.template("out")
+    site.agent.start(env={"KUBERNETES_SERVICE_HOST": "127.0.0.1"})
+    assert mode(path) == 0o644 and site.named(site.agent.log(), EXPOSED) == ["out"]
+
+
+@pytest.mark.root
+def test_reader_that_the_file_or_its_directory_names_keeps_access(site):
+    for name, owner in {"user": (APP, 0), "group": (0, APP)}.items():
+        site.make(f"{name}-directory", 0o755, owner=owner)
+        site.make(f"{name}-file", 0o644, "old", owner)
+    paths = [site.template(name) for name in ("user-directory/out", "group-directory/out", "user-file", "group-file")]
+    site.agent.start()
+    for value in ("first", "second"):
+        site.change(value, *paths)
+        assert [(can_read(APP, path), can_read(STRANGER, path)) for path in paths] == [(True, False)] * len(paths)
+
+
+@pytest.mark.root
+@unprivileged
+def test_owner_that_cannot_be_kept_still_reads_after_later_writes(site):
+    """After its first write, the file belongs to the agent. Root's file is closed at once, because root needs no permissions."""
+    path, of_root = site.make("out", 0o644, "old", (APP, APP)), site.make("root", 0o644, "old", (0, 0))
+    site.template("out")
+    site.template("root")
+    site.agent.start()
+    assert mode(of_root) == 0o640
+    site.change("second", path)
+    site.agent.stop()
+    site.agent.start()
+    site.change("third", path)
+    assert can_read(APP, path) and CLOSED not in site.agent.log()
+    site.agent.edit(f'"{path}"', f'"{path}"\n perms = "0600"').process.popen.send_signal(signal.SIGHUP)
+    wait_until("perms to close the file", lambda: mode(path) == 0o600)
+
+
+@pytest.mark.root
+@unprivileged
+def test_file_that_can_only_be_overwritten_stays_open(site):
+    site.make("fixed", 0o755, owner=(0, 0))
+    fixed, in_place = (site.make(name, 0o666, "old", (0, 0)) for name in ("fixed/out", "in-place"))
+    unchanged = site.make("fixed/unchanged", 0o644, "first", (0, 0))
+    inode = in_place.stat().st_ino
+    site.template("fixed/out")
+    site.template("fixed/unchanged")
+    site.template("in-place", "in_place = true")
+    site.agent.start()
+    assert [(path.read_text(), mode(path)) for path in (fixed, in_place, unchanged)] == [("first", 0o666)] * 2 + [("first", 0o644)]
+    assert in_place.stat().st_ino == inode and CLOSED not in site.agent.log()
+
+
+@pytest.mark.root
+def test_file_stays_open_if_chown_fails_despite_the_capability(site):
+    """In a user namespace, root has CAP_CHOWN, but cannot give a file to a group that is not mapped."""
+    site.agent.before = ["unshare", "--map-root-user"]
+    require(*site.agent.before, "true")
+    site.make("conf", 0o755, owner=(0, APP))
+    path = site.template("conf/out")
+    site.agent.start()
+    site.change("second", path)
+    assert can_read(APP, path)
+    assert site.named(site.agent.log(), "closing it failed") == ["conf/out"] and CLOSED not in site.agent.log()
+
+
+@pytest.mark.root
+def test_mounted_file_stays_open(site):
+    require("unshare", "--mount", "true")
+    shared = site.make("shared", 0o644, "old")
+    site.agent.before = ["unshare", "--mount", "sh", "-c", f'mount --bind {shared} {site.make("out", 0o644, "")} && exec "$@"', "sh"]
+    site.template("out")
+    assert site.agent.run("-exit-after-auth") == 0
+    assert (shared.read_text(), mode(shared)) == ("first", 0o644)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("marker", "expected"), [("", 0o644), ("run/systemd/system", 0o640), ("run/openrc", 0o640)])
+def test_overlay_root_is_a_container_unless_an_init_has_booted_it(site, marker, expected):
+    """The agent runs on an empty overlay. Its own directory and its output's are volumes."""
+    require("unshare", "--mount", "true")
+    if "overlay" not in Path("/proc/filesystems").read_text():
+        pytest.skip("needs overlayfs")
+    layers, agent = site.make("layers", 0o755), site.agent
+    site.agent.before = ["unshare", "--mount", "sh", "-ec", f"""
+        mount -t tmpfs none {layers}; cd {layers}; mkdir lower upper work root
+        mount -t overlay none -o lowerdir=lower,upperdir=upper,workdir=work root; cd root
+        mkdir -p ./{marker} ./{agent.dir} ./{site.top}; chmod -R 755 .
+        for path in /bin /lib /lib64 /usr /etc /proc {os.path.dirname(os.path.realpath(agent.program))} {agent.dir} {site.top}; do
+            if [ -e $path ]; then mkdir -p ./$path; mount --bind $path ./$path; fi
+        done
+        mkdir -p dev; touch dev/null; mount --bind /dev/null dev/null
+        PATH=$PATH:/usr/sbin exec chroot . "$@" """, "sh"]
+    agent.program = os.path.realpath(agent.program)
+    path = site.template("out")
+    assert agent.run("-exit-after-auth") == 0, agent.log()
+    assert mode(path) == expected
