@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "agent/config/config_read.h"
+#include "agent/output/manifest.h"
 #include "common/log.h"
 #include "common/mem.h"
 
@@ -228,8 +229,10 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
         return err == PLACE_SAME && was_open ? 0 : err;
 }
 
-int place_remove(const char *path, bool is_directory)
+int place_remove(const char *path, bool is_directory, const struct manifest *written)
 {
+        if (manifest_differs(written, path))
+                return -EEXIST;
         return is_directory ? fs_remove_directory(path) : fs_remove_file(path);
 }
 

@@ -9,6 +9,8 @@
 #include "common/fs/fs.h"
 #include "common/json/json.h"
 
+struct manifest;
+
 #define PLACE_SAME 1 /* all of it was there already: nothing was touched */
 
 /* Attributes for place_stamp(). PLACE_OTHERS is the part of the mode that applies to every user. */
@@ -43,7 +45,8 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
 bool place_has_files(const struct place *p, const struct fs_file *files, size_t len); /* Is the directory up to date? */
 void place_warn_not_in_place(const char *name);                                   /* An existing file had to be replaced despite in_place. */
 void place_check_acl(const char *name, const char *path, const struct fs_acl *before); /* Warns if a write has lost an entry. */
-int place_remove(const char *path, bool is_directory); /* 0 also where there is nothing */
+/* Without `written`, any regular file counts as ours. Return: 0, also if nothing is there; -EEXIST if that is not ours; -errno. */
+int place_remove(const char *path, bool is_directory, const struct manifest *written);
 /*
  * Return: a number that changes when the file, or a file in the directory, is replaced or modified, or when one of the given
  * attributes changes; 0 if there is none. ret_owner is that of a regular file; otherwise its mode is FS_MODE_LEAVE.

@@ -340,6 +340,8 @@ void restore_after_action(struct target *t, const struct action *a, bool has_suc
                 if (is_its_edit && d->target->group->kind->repeats_hooks && d->target->presence == FILE_WRITTEN &&
                     d->stamp_after_hook != d->stamp_before_hook)
                         d->target->is_adjusted = true;
+                if (d->target->group->kind->after_hook)
+                        d->target->group->kind->after_hook(d->target);
                 target_save(d->target);
         }
 }

@@ -129,3 +129,51 @@ def test_directory_that_took_the_place_of_the_link_is_left_alone(agent):
     assert agent.configure(SECRET.format("")).run("-exit-after-auth") == 0
     assert agent.read("set/password") == "theirs"
     assert not list(agent.dir.glob(".set.*")), "the agent's own sets still hold the secret"
+
+
+NOT_REMOVED = "was not removed, because it is no longer what the agent wrote"
+
+
+@pytest.mark.parametrize("restore", ["true", "false"])
+def test_removed_block_takes_a_file_that_its_hook_has_edited(agent, restore):
+    hook = 'on_change { exec = ["sh", "-c", "chmod u+w @/edited @/opened && echo more >>@/edited"] }'
+    files = "".join(f'file "@/{name}" {{ restore = {restore} }}\n' for name in ("edited", "opened"))
+    assert agent.configure(SECRET.format(files + hook)).run("-exit-after-auth") == 0
+    assert agent.read("edited").endswith("more\n")
+    (agent.dir / "opened").write_text("theirs")
+    assert agent.configure(SECRET.format("")).run("-exit-after-auth") == 0
+    assert not (agent.dir / "edited").exists()
+    assert agent.read("opened") == "theirs" and f"/opened {NOT_REMOVED}" in agent.log()
+
+
+@pytest.mark.root
+def test_unprivileged_agent_leaves_a_file_of_root_that_it_cannot_read(scratch, vault):
+    agent = Agent(scratch, vault.address, user=scratch.ids.agent)
+    ours, theirs = agent.dir / "ours", agent.dir / "theirs"
+    assert agent.configure(SECRET.format('file "@/ours" { perms = "0040" }\n file "@/theirs" {}')).run("-exit-after-auth") == 0
+    text = "x" * theirs.stat().st_size
+    theirs.unlink()
+    theirs.write_text(text)
+    theirs.chmod(0o600)
+    assert agent.configure(SECRET.format("")).run("-exit-after-auth") == 0
+    assert not ours.exists() and theirs.read_text() == text
+
+
+@pytest.mark.quick
+def test_file_that_disappears_with_a_set_is_logged(agent, vault):
+    def lost():
+        return [line.split("/set/")[1].split()[0] for line in agent.log().splitlines() if " warn " in line and "previous set" in line]
+
+    vault.model.kv["kv/app"] = {"password": "first-password", "retired": "field"}
+    agent.configure(SECRET.format('directory "@/set" { perms = "0700"  restore = false }')).start()
+    wait_until("the set", (agent.dir / "set").exists)
+    (agent.dir / "set/notes").write_text("added")
+    vault.model.kv["kv/app"] = {"password": "second-password"}
+    agent.ask("POST", "rotate/app")
+    agent.wait_log("/set/notes is not one of the secret's files")
+    agent.stop()
+    assert lost() == ["notes"]
+
+    (agent.dir / "set/.later").write_text("added")
+    assert agent.configure(SECRET.format("")).run("-exit-after-auth") == 0
+    assert lost() == [".later"] and not os.path.lexists(agent.dir / "set")

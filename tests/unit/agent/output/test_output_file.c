@@ -854,14 +854,14 @@ static void nothing_is_removed_through_a_link_of_somebody_else(void **state)
         assert_int_equal(symlink(".", link), 0);
         assert_int_equal(lchown(link, 65534, 65534), 0);
         assert_int_equal(chmod(w->folder, 01777), 0);
-        assert_int_equal(place_remove(file, false), -ELOOP);
-        assert_int_equal(place_remove(file, true), -ELOOP);
+        assert_int_equal(place_remove(file, false, NULL), -ELOOP);
+        assert_int_equal(place_remove(file, true, NULL), -ELOOP);
         assert_content(w, "db.json", "theirs");
         assert_int_equal(lchown(link, 0, 0), 0);
-        assert_int_equal(place_remove(file, false), 0);
+        assert_int_equal(place_remove(file, false, NULL), 0);
         assert_false(exists(w, "db.json"));
         assert_int_equal(unlink(link), 0);
-        assert_int_equal(place_remove(file, false), 0);
+        assert_int_equal(place_remove(file, false, NULL), 0);
 }
 
 static void a_line_cut_short_spoils_no_other(void **state)
@@ -922,6 +922,126 @@ static void lists_of_earlier_versions_are_taken_over(void **state)
         assert_false(exists(w, "db.json"));
 }
 
+/* --- what somebody else has put at the path --- */
+
+static void overwrite(const struct world *w, const char *file, const char *text)
+{
+        cleanup_free char *path = mem_printf("%s/%s", w->folder, file);
+
+        assert_int_equal(fs_write_whole(path, text, strlen(text), &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0600}), 0);
+}
+
+static void publish_static(struct world *w, const char *data)
+{
+        struct store_version v = {.end_boot_usec = USEC_NEVER, .end_wall_usec = USEC_NEVER};
+
+        v.data = secret_new_from(data, strlen(data));
+        store_publish(w->store, w->s, &v);
+}
+
+/* Would a reader of the state find a digest in the last record? */
+static bool has_saved_digest(const struct world *w)
+{
+        cleanup_free char *path = mem_printf("%s/outputs.jsonl", w->folder),
+                          *text = records_read_text(path, &(bool){false});
+
+        return strstr(strrchr(text, '\n'), "sha256") != NULL;
+}
+
+static void removed_block_leaves_a_file_with_other_content(void **state)
+{
+        static const char *const texts[] = {"theirs", "{\"a\":2}\n", "{\"a\":1}\nmore", ""};
+        struct world *w = *state;
+
+        publish_static(w, "{\"a\":1}");
+        for (size_t i = 0; i < 2 * array_len(texts); i++) {
+                bool restarts = i % 2;
+
+                w->secret.outputs_len = 1;
+                start_with_state(w);
+                overwrite(w, "db.json", texts[i / 2]);
+                w->secret.outputs_len = 0;
+                if (restarts)
+                        restart_without_blocks(w);
+                else
+                        output_file.reconfigure(w->self, &w->config);
+                assert_content(w, "db.json", texts[i / 2]);
+                assert_int_equal(remembered(w), 0);
+                stop(w);
+        }
+        w->self = NULL;
+}
+
+static void removed_block_takes_a_copy_of_its_file(void **state)
+{
+        struct world *w = *state;
+
+        start_with_state(w);
+        publish(w, "{\"a\":1}");
+        publish(w, "{\"a\":2}");
+        overwrite(w, "db.json", "{\"a\":2}\n");
+        restart_without_blocks(w);
+        assert_false(exists(w, "db.json"));
+}
+
+static void removed_secret_leaves_a_file_with_other_content(void **state)
+{
+        struct world *w = *state;
+
+        start(w);
+        publish(w, "{\"a\":1}");
+        overwrite(w, "db.json", "theirs");
+        store_remove(w->store, w->s);
+        assert_content(w, "db.json", "theirs");
+}
+
+static void deleted_secret_takes_an_edited_file_but_no_link(void **state)
+{
+        struct world *w = *state;
+
+        set_output(w, 1, "link", &format_json);
+        start(w);
+        publish(w, "{\"a\":1}");
+        overwrite(w, "db.json", "edited");
+        assert_int_equal(unlink(w->outputs[1].path), 0);
+        assert_int_equal(symlink(".", w->outputs[1].path), 0);
+        store_lose(w->store, w->s, LOSS_DELETED, "it was deleted at Vault");
+        assert_false(exists(w, "db.json"));
+        assert_true(exists(w, "link"));
+}
+
+static void digest_of_a_static_secret_is_saved_only_with_that_secret(void **state)
+{
+        struct world *w = *state;
+
+        set_output(w, 0, "db.env", &format_env);
+        start_with_state(w);
+        publish_static(w, "{\"a\":\"1\"}");
+        assert_true(has_saved_digest(w));
+        publish_static(w, "{\"a\":\"\\r\"}"); /* The format refuses this, so the file keeps the previous version. */
+        assert_false(has_saved_digest(w));
+        publish_static(w, "{\"a\":\"2\"}");
+        assert_true(has_saved_digest(w));
+        store_lose(w->store, w->s, LOSS_ENDED, "it has ended");
+        assert_false(has_saved_digest(w));
+        restart_without_blocks(w);
+        assert_false(exists(w, "db.env"));
+}
+
+static void file_is_still_recognised_after_its_lease_has_expired(void **state)
+{
+        struct world *w = *state;
+
+        start_with_state(w);
+        publish(w, "{\"a\":1}");
+        store_lose(w->store, w->s, LOSS_ENDED, "Vault is sealed");
+        stop(w);
+        start(w);
+        overwrite(w, "db.json", "theirs");
+        restart_without_blocks(w);
+        assert_content(w, "db.json", "theirs");
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, world_new, world_free)
 
 int main(void)
@@ -960,6 +1080,12 @@ int main(void)
                 T(a_line_cut_short_spoils_no_other),
                 T(a_list_that_cannot_be_read_is_set_aside),
                 T(lists_of_earlier_versions_are_taken_over),
+                T(removed_block_leaves_a_file_with_other_content),
+                T(removed_block_takes_a_copy_of_its_file),
+                T(removed_secret_leaves_a_file_with_other_content),
+                T(deleted_secret_takes_an_edited_file_but_no_link),
+                T(digest_of_a_static_secret_is_saved_only_with_that_secret),
+                T(file_is_still_recognised_after_its_lease_has_expired),
         };
 
         return cmocka_run_group_tests_name("output_file", tests, NULL, NULL);

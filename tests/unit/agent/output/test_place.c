@@ -45,8 +45,8 @@ static void the_same_content_touches_nothing(void **state)
         assert_int_equal(before.st_ino, after.st_ino);
         file.bytes = "two";
         assert_int_equal(place_write(&place, &file, 1, &receipt, &error), 0);
-        assert_int_equal(place_remove(path, false), 0);
-        assert_int_equal(place_remove(path, false), 0);
+        assert_int_equal(place_remove(path, false, NULL), 0);
+        assert_int_equal(place_remove(path, false, NULL), 0);
         path[strlen(path) - strlen("/file")] = '\0';
         assert_int_equal(rmdir(path), 0);
 }
@@ -63,7 +63,7 @@ static void a_directory_is_the_same_when_all_its_files_are(void **state)
         assert_int_equal(place_write(&place, files, 2, &receipt, &error), 0);
         files[1].bytes = "new";
         assert_int_equal(place_write(&place, files, 2, &receipt, &error), 0);
-        assert_int_equal(place_remove(path, true), 0);
+        assert_int_equal(place_remove(path, true, NULL), 0);
 }
 
 static void stamp_changes_with_a_file_in_a_directory(void **state)
@@ -81,7 +81,7 @@ static void stamp_changes_with_a_file_in_a_directory(void **state)
         assert_int_equal(place_stamp(path, PLACE_USER, &(struct fs_owner){0}), stamp);
         assert_int_equal(unlink(key), 0);
         assert_int_not_equal(place_stamp(path, PLACE_USER, &(struct fs_owner){0}), stamp);
-        assert_int_equal(place_remove(path, true), 0);
+        assert_int_equal(place_remove(path, true, NULL), 0);
 }
 
 static void receipt_equals_what_reading_the_file_gives(void **state)
@@ -101,7 +101,7 @@ static void receipt_equals_what_reading_the_file_gives(void **state)
         place.owner.mode = 0040; /* Whether the agent can read this depends on its privileges. */
         assert_int_equal(place_write(&place, &(struct fs_file){NULL, text, 3}, 1, &receipt, &error), 0);
         assert_int_equal(receipt.stamp, 0);
-        assert_int_equal(place_remove(path, false), 0);
+        assert_int_equal(place_remove(path, false, NULL), 0);
 }
 
 int main(void)
