@@ -190,6 +190,8 @@ static void note_access(struct check_row *row, const struct render_file *f, cons
         const struct render_forecast forecast = render_file_forecast(f, bytes, len);
         cleanup_free char *reasons = mem_strdup(buf_text(&row->reasons));
 
+        if (forecast.loses_group)
+                check_note(row, CHECK_FAILS, RENDER_FILE_GROUP_IS_LOST);
         if (!forecast.is_announced)
                 return;
         if (*reasons)

@@ -54,6 +54,8 @@ static const char *change_of(const struct render_file *f, const struct render_fo
 {
         if (forecast->is_announced)
                 return RENDER_FILE_CLOSED;
+        if (forecast->loses_group)
+                return RENDER_FILE_GROUP_IS_LOST;
         if (forecast->closes_old && f->owner.mode != MODE_UNSET)
                 return "the file is world-readable now, and the next start applies perms even if its content is "
                        "unchanged";

@@ -14,6 +14,8 @@
 #define RENDER_FILE_CLOSED \
         "other users lose access to the secrets in it; if one of them reads it, set group, and otherwise perms = \"0600\""
 #define RENDER_FILE_EXPOSED "every local user can read the secrets in it; set perms, like \"0640\", and group"
+#define RENDER_FILE_GROUP_IS_LOST \
+        "the agent can neither keep the group that reads the file nor overwrite the file; add the agent's user to that group, or set perms"
 
 struct render_config;
 
@@ -41,6 +43,7 @@ struct render_forecast {
         enum mode_verdict verdict;
         bool closes_old;   /* The file is world-readable now, and the next start closes it. */
         bool is_announced; /* The file is closed although the template names no reader, so RENDER_FILE_CLOSED applies. */
+        bool loses_group;  /* Writing new content fails with RENDER_FILE_GROUP_IS_LOST. */
 };
 
 struct render_file render_file_of(const struct render_config *c); /* The destination, as at its first render. Borrows c. */

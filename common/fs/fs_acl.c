@@ -15,7 +15,10 @@
 #include <stdlib.h>
 #include <sys/xattr.h>
 
+#include "common/fs/fs_acl.h"
 #include "common/mem.h"
+
+#define DEFAULT_ACL_ATTRIBUTE "system.posix_acl_default"
 
 #define NO_ID    ((uint32_t)ACL_UNDEFINED_ID)
 #define NO_ENTRY (-1)
@@ -96,6 +99,16 @@ struct fs_acl *fs_acl_read(const char *path)
         for (size_t i = 0; i < a->len; i++)
                 a->entries[i].e_perm &= htole16(mask);
         return a;
+}
+
+mode_t fs_acl_group_bits(const struct fs_acl *a)
+{
+        return (mode_t)rights_of(a, ACL_GROUP_OBJ, NO_ID) << 3 & S_IRWXG;
+}
+
+bool fs_acl_has_default(const char *directory)
+{
+        return getxattr(directory, DEFAULT_ACL_ATTRIBUTE, NULL, 0) > 0;
 }
 
 bool fs_acl_is_lost(const struct fs_acl *before, const char *path)

@@ -237,21 +237,42 @@ def test_member_of_a_group_that_may_write_stays_a_reader(site):
 
 
 @pytest.mark.parametrize("site", ["unprivileged"], indirect=True)
-def test_group_that_cannot_be_kept_passes_on_only_its_own_access(site):
-    """The mode must stay for readers such as the group of a setgid directory, so the log names the change."""
-    cases = {"plain": Case("u::6 g::4 o::0", "colleague"), "public": Case("u::6 g::4 o::4", " ".join(site.people)),
+def test_group_that_cannot_be_kept_passes_on_no_access(site):
+    """The agent overwrites its own file, and the backup admits no group. A setgid directory or a default ACL chooses the readers."""
+    cases = {"plain": Case("u::6 g::4 o::0", "foreign"), "public": Case("u::6 g::4 o::4", " ".join(site.people)),
              "private": TEMPLATES["private"], "default": TEMPLATES["default"],
              "named": Case(f"u::6 g::0 g:{site.agent.uid}:4 m::4 o::0", "colleague"),
-             "banned": Case(f"u::6 g::4 g:{site.agent.uid}:0 m::4 o::0", ""), "setgid": Case("u::6 g::4 o::0", "guest")}
+             "banned": Case(f"u::6 g::4 g:{site.agent.uid}:0 m::4 o::0", "foreign"), "setgid": Case("u::6 g::4 o::0", "guest")}
     expected = {site.template(site.file(name, case._replace(gid=FOREIGN)), "backup = true"): case.readers
                 for name, case in cases.items()}
     os.chown(site.top / "setgid", -1, GUESTS)
     (site.top / "setgid").chmod(0o2755)
     configured = site.template(site.file("configured", Case("u::6 g::4 o::0", "", gid=FOREIGN)), f'group = "{STAFF}"')
     site.start(*expected, configured)
-    site.assert_readers(expected | backups(expected) | {configured: "staff banned"})
-    site.agent.wait_log(f"{site.top}/plain/out: the agent may not keep the file's group, {FOREIGN}")
+    overwritten = {site.top / name / "out": "" for name in ("plain", "banned")}
+    site.assert_readers(expected | backups(expected | overwritten) | {configured: "staff banned"})
+    site.agent.wait_log(f"{site.top}/setgid/out: the agent may not keep the file's group, {FOREIGN}")
     assert "public/out: the agent may not" not in site.agent.log()
+
+
+@pytest.mark.parametrize("site", ["unprivileged"], indirect=True)
+def test_file_whose_group_cannot_be_kept_stays_until_perms_are_set(site):
+    """The file is root's, so the agent cannot overwrite it either."""
+    reason = "the agent can neither keep the group that reads the file nor overwrite the file"
+    path = site.template(site.file("foreign", Case("u::6 g::4 o::0", "", gid=FOREIGN)))
+    own = site.template(site.file("own", Case("u::6 g::4 o::0", "", gid=FOREIGN)))
+    os.chown(path, 0, -1)
+    site.start(own)
+    site.agent.wait_log(f"writing {path} failed: {reason}")
+    assert path.read_text() == "old"
+    site.assert_readers({path: "foreign", own: "foreign"})
+    site.agent.stop()
+    assert site.agent.run("-check") == 0
+    assert site.agent.log().count(reason) == 1 and f'"{path}": {reason}' in site.agent.log()
+    assert site.agent.run("-check=live") == 1 and f"fails: {reason}" in site.agent.log()
+    site.agent.edit(f'destination = "{path}"', f'destination = "{path}"\n perms = "0640"').launch()
+    site.wait_for("first", [path])
+    site.assert_readers({path: "colleague"})
 
 
 @pytest.mark.parametrize("site", ["known"], indirect=True)
@@ -343,12 +364,14 @@ def test_file_system_without_acls_keeps_modes_and_gives_no_warning(site, request
     with pytest.raises(OSError, match="not supported"):
         set_acl(kept, PRIVATE)
     site.secret(block, directory, f'group = "{STAFF}"')
-    templates = {kept: "staff banned", foreign: "foreign" if site.agent.uid == 0 else "colleague"}
+    templates = {kept: "staff banned", foreign: "foreign"}
+    lost = {} if site.agent.uid == 0 else {foreign: ""}  # Only an overwrite keeps that group.
     expected = templates | {block: "staff banned", directory / "p": "staff banned"}
     site.start(*expected)
-    site.assert_readers(expected | backups(templates))
+    site.assert_readers(expected | backups(templates | lost))
     for path in (kept, foreign, block, directory):
         path.unlink()
     site.wait_for("first", expected)
-    site.assert_readers(expected)
+    site.assert_readers(expected | lost)
+    assert ("that group lost its access" in site.agent.log()) == bool(lost)
     assert "ACL" not in site.agent.log()
