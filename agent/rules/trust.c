@@ -1,11 +1,14 @@
 /* agent/rules/trust.c: decides how a version is checked, and who may use it until then (LEASES.md, rule 10). */
 #include "agent/rules/trust.h"
 
-#define DELAY_USEC         (2 * USEC_PER_SEC) /* so that a revoked certificate does not return to its file */
-#define FETCH_WAIT_USEC    (5 * USEC_PER_SEC)
-#define SPREAD_MAX_USEC    (86400 * USEC_PER_SEC)
-#define TRIES_MAX          12
-#define WITHHELD_TRIES_MAX 3
+#define DELAY_USEC          (2 * USEC_PER_SEC) /* so that a revoked certificate does not return to its file */
+#define FETCH_WAIT_USEC     (5 * USEC_PER_SEC)
+#define SPREAD_MAX_USEC     (86400 * USEC_PER_SEC)
+#define REPEAT_MIN_USEC     (30 * USEC_PER_SEC)
+#define REPEAT_MAX_USEC     (3600 * USEC_PER_SEC)
+#define REPEATS_IN_LIFETIME 3
+#define TRIES_MAX           12
+#define WITHHELD_TRIES_MAX  3
 
 static void plan(struct trust *t, enum trust_check check)
 {
@@ -224,6 +227,13 @@ static void check_again(struct trust *t)
 bool trust_has_serial(const struct trust *t)
 {
         return t->first_check == BY_SERIAL || t->first_check == BY_ISSUERS;
+}
+
+uint64_t trust_repeat_interval_usec(uint64_t verify_usec, uint64_t lifetime_usec)
+{
+        if (verify_usec != USEC_NEVER)
+                return verify_usec;
+        return usec_min(usec_max(lifetime_usec / REPEATS_IN_LIFETIME, REPEAT_MIN_USEC), REPEAT_MAX_USEC);
 }
 
 /* Only the serial number is looked up. A lost CA is left alone, because the peers may trust no other. */

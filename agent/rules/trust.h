@@ -63,7 +63,7 @@ struct trust_facts {
 struct trust {
         uint64_t since_usec; /* When the version was loaded or fetched. */
         uint64_t due_usec;   /* When the next check is sent. */
-        uint64_t repeat_usec; /* When `verify` next looks up a certificate; 0: never. */
+        uint64_t repeat_usec; /* When a certificate is next looked up; 0: never. */
         const char *reason;  /* A static string: why the version is broken, or cannot be confirmed. */
         enum trust_state state : 8;
         enum trust_check check : 8;
@@ -76,7 +76,7 @@ struct trust {
         bool is_awaited : 1;  /* A template waits for the next fetch, and must be notified when that wait ends. */
         bool has_failed : 1;  /* That fetch has failed. */
         bool is_unmatched : 1; /* It is a chain that lacks the issuer of a newer certificate, so it may be out of date. */
-        bool is_repeat : 1;    /* `verify` began the check that is pending, or that found the version broken. */
+        bool is_repeat : 1;    /* A regular lookup is the check that is pending, or that found the version broken. */
 };
 
 void trust_begin(struct trust *t, const struct trust_facts *facts, uint64_t now_usec);
@@ -98,6 +98,8 @@ void trust_on_fetch_failed(struct trust *t);
 /* BAD needs a reason, and may come in any state. LATER needs retry_usec, and counts as DENIED if it comes too often. */
 void trust_on_verdict(struct trust *t, enum trust_verdict verdict, const char *reason, uint64_t retry_usec);
 bool trust_has_serial(const struct trust *t); /* Is it a certificate that Vault can look up? */
+/* The time between its lookups. verify_usec is the secret's `verify`: USEC_NEVER if that is not set, and 0 for no lookups. */
+uint64_t trust_repeat_interval_usec(uint64_t verify_usec, uint64_t lifetime_usec);
 /* Plans and begins the regular lookups of such a certificate. Call it before each step. An interval of 0 or USEC_NEVER ends them. */
 void trust_repeat(struct trust *t, struct instant now, uint64_t every_usec);
 void trust_on_login(struct trust *t);

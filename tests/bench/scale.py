@@ -24,6 +24,7 @@ SCENES = [
     ("lease-max", "Leases reach max_ttl together", 0),
     ("token-max", "Tokens reach max_ttl together", 0),
     ("batch", "Batch tokens expire together", 0),
+    ("certificates", "After a 1-minute deployment with 3 certificates each", 120),
 ]
 WIDTH, HEIGHT, LEFT, TOP_GAP, COLUMNS = 450, 170, 44, 30, 2
 LOW, HIGH = 10, 10000  # requests a second, on a logarithmic scale
@@ -110,9 +111,12 @@ def measured():
         vault, noise = ground.bao.vault(), measure.noise()
         login = {"role_id": ground.role_id, "secret_id": ground.secret_id}
         lease = json.dumps({"lease_id": vault.read("database/creds/r0")["lease_id"]})
+        pki = ground.names.pki_mount
+        serial = vault.write(ground.names.issue_path, {"common_name": "notes.localhost"})["data"]["serial_number"]
         # Of a server that is gone in a minute: it may stand on a command line.
         header = f"X-Vault-Token: {vault.token}"
         asked = [("`sys/health`, the probe", "sys/health", None), ("Lease lookup", "sys/leases/lookup", lease),
+                 ("Certificate lookup", f"{pki}/cert/{serial}", None),
                  ("Lease renewal", "sys/leases/renew", lease), ("Login (AppRole)", "auth/approle/login", json.dumps(login)),
                  ("New database user", "database/creds/r0", None)]
         rows = [f"| one {ground.bao.title}, raft on one node, audit file | requests/s | p99 |", "|---|---|---|"]

@@ -113,7 +113,7 @@ static void new_token(struct fleet *f, struct fleet_agent *a, const struct fleet
         for (unsigned i = 0; i < f->o.secrets; i++) { /* 20 ms a lease */
                 uint64_t spread = (uint64_t)(fleet_random(f) * f->o.secrets * 20 * USEC_PER_MSEC);
 
-                if (a->ward[i].life.has_current)
+                if (a->ward[i].life.has_current && a->ward[i].life.kind == KIND_DYNAMIC)
                         life_wish(&a->ward[i].life, LIFE_WHY_TOKEN, f->now_usec + spread);
         }
         tell_gate(f, a, 0);
@@ -153,6 +153,7 @@ static bool tend_token(struct fleet *f, struct fleet_agent *a, uint64_t *at_usec
         struct session_action action;
 
         if (a->old && a->old->claims == 0) {
+                fleet_vault_count(f, FLEET_TOKEN); /* It is looked up, and then revoked. */
                 fleet_vault_count(f, FLEET_TOKEN);
                 a->old = token_unref(a->old);
         }
@@ -172,13 +173,19 @@ static bool tend_token(struct fleet *f, struct fleet_agent *a, uint64_t *at_usec
 
 static void minted(struct fleet *f, struct fleet_agent *a, struct fleet_ward *w, const struct fleet_answer *answer)
 {
-        const struct lease_grant grant = {.id = answer->id,
-                                          .token = a->session.token,
-                                          .asked_usec = f->now_usec,
-                                          .duration_usec = answer->ttl_usec,
-                                          .renewable = !f->o.not_renewable};
+        struct lease_grant grant = {.id = answer->id,
+                                    .token = a->session.token,
+                                    .asked_usec = f->now_usec,
+                                    .duration_usec = answer->ttl_usec,
+                                    .renewable = !f->o.not_renewable};
+        struct instant now = fleet_instant(f);
 
-        life_on_content(&w->life, fleet_instant(f), &grant);
+        if (w->life.kind == KIND_CERTIFICATE)
+                grant.not_after_usec = now.wall_usec + answer->ttl_usec;
+        life_on_content(&w->life, now, &grant);
+        if (w->life.kind == KIND_CERTIFICATE)
+                lease_begin_trust(&w->life.current, now,
+                                  &(struct trust_facts){.kind = KIND_CERTIFICATE, .has_serial = true});
         if (w->lost_usec > 0)
                 f->nothing_usec += f->now_usec - w->lost_usec;
         w->lost_usec = 0;
@@ -210,6 +217,10 @@ static void answered(struct fleet *f, struct fleet_agent *a, struct fleet_ward *
                 else
                         life_on_look_up_failed(&w->life, now, 0);
                 break;
+        case FLEET_SERIAL:
+                if (life_on_checked(&w->life))
+                        lease_on_verdict(&w->life.current, now, ok ? VERDICT_GOOD : VERDICT_LATER, NULL, 0);
+                break;
         default:
                 if (ok)
                         life_on_revoked(&w->life);
@@ -220,6 +231,18 @@ static void answered(struct fleet *f, struct fleet_agent *a, struct fleet_ward *
                 no_answer(f, a);
 }
 
+/* Plans the lookups of a certificate as a keeper does. */
+static void follow_certificate(struct fleet *f, struct life *l, uint64_t *at_usec)
+{
+        uint64_t every_usec = trust_repeat_interval_usec(l->config.verify_usec, l->current.first_usec);
+
+        if (!l->has_current || !trust_has_serial(&l->current.trust))
+                return;
+        trust_repeat(&l->current.trust, fleet_instant(f), l->away ? 0 : every_usec);
+        if (l->current.trust.repeat_usec > 0)
+                *at_usec = usec_min(*at_usec, l->current.trust.repeat_usec);
+}
+
 /* Return: was something done? */
 static bool tend_secret(struct fleet *f, struct fleet_ward *w, uint64_t *at_usec)
 {
@@ -227,8 +250,12 @@ static bool tend_secret(struct fleet *f, struct fleet_ward *w, uint64_t *at_usec
                                             [LIFE_RENEW] = FLEET_RENEW,
                                             [LIFE_LOOK_UP] = FLEET_LOOK_UP,
                                             [LIFE_REVOKE] = FLEET_REVOKE};
-        struct life_action action = life_next(&w->life, fleet_instant(f));
+        struct life_action action;
+        bool is_serial;
 
+        follow_certificate(f, &w->life, at_usec);
+        action = life_next(&w->life, fleet_instant(f));
+        is_serial = action.step == LIFE_LOOK_UP && w->life.kind == KIND_CERTIFICATE;
         switch (action.step) {
         case LIFE_WAIT: *at_usec = usec_min(*at_usec, action.at_usec); return false;
         case LIFE_LOSE:
@@ -242,7 +269,7 @@ static bool tend_secret(struct fleet *f, struct fleet_ward *w, uint64_t *at_usec
         }
         w->number = action.number;
         life_begin(&w->life, fleet_instant(f), &action);
-        fleet_vault_ask(f, &w->flight, ops[action.step]);
+        fleet_vault_ask(f, &w->flight, is_serial ? FLEET_SERIAL : ops[action.step]);
         return true;
 }
 
@@ -295,7 +322,7 @@ static void start_agent(struct fleet *f, struct fleet_agent *a, uint64_t at_usec
 
                 *w = (struct fleet_ward){0};
                 bucket_init(&w->bucket, 3, at_usec);
-                life_init(&w->life, &config, KIND_DYNAMIC, &w->bucket, 0);
+                life_init(&w->life, &config, i < f->o.certificates ? KIND_CERTIFICATE : KIND_DYNAMIC, &w->bucket, 0);
                 life_on_vault_away(&w->life);
         }
 }

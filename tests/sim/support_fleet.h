@@ -1,6 +1,6 @@
 /*
  * tests/sim/support_fleet.h: thousands of agents and one Vault on a simulated clock: what the lease rules (agent/rules) ask of it, second by
- * second. Each secret is a database login with a path of its own. The rules are the real ones; the way to Vault is a small model of
+ * second. Each secret is a database login or a certificate with a path of its own. The rules are the real ones; the way to Vault is a small model of
  * agent/login: a gate with its probe, one token an agent, no rate limit (three secrets never reach it).
  */
 #ifndef TESTS_SIM_SUPPORT_FLEET_H
@@ -14,6 +14,7 @@ enum fleet_op { /* what Vault is asked */
                 FLEET_MINT,
                 FLEET_RENEW,
                 FLEET_LOOK_UP,
+                FLEET_SERIAL, /* the lookup of a certificate */
                 FLEET_REVOKE,
                 FLEET_PROBE, /* sys/health; in no rate, for it costs next to nothing */
                 FLEET_OPS,
@@ -21,6 +22,8 @@ enum fleet_op { /* what Vault is asked */
 
 struct fleet_options {
         unsigned agents, secrets;    /* secrets: of each agent */
+        unsigned certificates;       /* So many of the secrets are certificates without a lease. */
+        double certificate_s;        /* Their lifetime. */
         double lease_s, max_s;       /* default_ttl and max_ttl of the database role; max_s 0: none */
         bool not_renewable;          /* the leases */
         double token_s, token_max_s; /* token_max_s 0: periodic */

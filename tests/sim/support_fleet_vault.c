@@ -121,6 +121,8 @@ struct fleet_answer fleet_vault_answer(struct fleet *f, const struct fleet_agent
                 return (struct fleet_answer){.outcome = VAULT_UNREACHABLE};
         if (!w)
                 return about_token(f, a);
+        if (w->life.kind == KIND_CERTIFICATE)
+                return until(f, f->now_usec + usec_of(f->o.certificate_s));
         return flight->op == FLEET_MINT ? mint(f) : about_lease(f, w);
 }
 

@@ -1,4 +1,6 @@
 /* tests/sim/test_certificate_checks.c: a running agent notices a revoked certificate, and a trust bundle that drops a CA. */
+#include "agent/rules/trust.h"
+#include "common/log.h"
 #include "tests/sim/world.h"
 #include "tests/sim/world_outputs.h"
 #include "tests/sim/world_pki.h"
@@ -55,14 +57,59 @@ static void drop_first_issuer(void)
         assert_health_becomes("degraded");
 }
 
-static void certificate_causes_no_request_by_default(void **state)
+static void certificate_is_looked_up_hourly_by_default(void **state)
 {
         unsigned before;
 
         configure(LEAF);
         before = world_all_requests();
-        world_run_for(15 * 86400);
-        assert_int_equal(world_all_requests(), before);
+        world_run_for(100 * 3600);
+        assert_in_range(world_all_requests() - before, 99, 101);
+        assert_revocation_is_noticed_within(3601);
+        (void)state;
+}
+
+static void default_interval_is_a_third_of_the_lifetime_within_bounds(void **state)
+{
+        static const struct {
+                uint64_t lifetime_s, interval_s;
+        } cases[] = {{0, 30}, {60, 30}, {90, 30}, {600, 200}, {10800, 3600}, {86400, 3600}};
+
+        for (size_t i = 0; i < array_len(cases); i++)
+                assert_int_equal(trust_repeat_interval_usec(USEC_NEVER, cases[i].lifetime_s * USEC_PER_SEC),
+                                 cases[i].interval_s * USEC_PER_SEC);
+        assert_int_equal(trust_repeat_interval_usec(USEC_PER_SEC, 86400 * USEC_PER_SEC), USEC_PER_SEC);
+        assert_int_equal(trust_repeat_interval_usec(0, 86400 * USEC_PER_SEC), 0);
+        (void)state;
+}
+
+static unsigned unverified_warnings;
+
+static int count_unverified(const char *line, size_t len)
+{
+        unverified_warnings += memmem(line, len, "cannot tell whether", strlen("cannot tell whether")) != NULL;
+        return 0;
+}
+
+static unsigned unverified_warnings_in(double seconds)
+{
+        unverified_warnings = 0;
+        log_setup("sim", LOG_LEVEL_WARN, false);
+        log_set_copy(count_unverified);
+        assert_true(lookups_in(seconds) > 0);
+        log_set_copy(NULL);
+        return unverified_warnings;
+}
+
+/* A role with no_store keeps no record of its certificates. */
+static void lookup_without_a_result_is_logged_only_with_verify(void **state)
+{
+        world_at(RECORD)->status = 404;
+        configure(LEAF);
+        assert_int_equal(unverified_warnings_in(7200), 0);
+        assert_string_equal(health(), "ok");
+        configure(LEAF_OF("", VERIFY("1h")));
+        assert_int_equal(unverified_warnings_in(7200), 1);
         (void)state;
 }
 
@@ -290,7 +337,9 @@ static void status_omits_a_serial_number_with_a_nul(void **state)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
-                world_test(certificate_causes_no_request_by_default),
+                world_test(certificate_is_looked_up_hourly_by_default),
+                world_test(default_interval_is_a_third_of_the_lifetime_within_bounds),
+                world_test(lookup_without_a_result_is_logged_only_with_verify),
                 world_test(verify_costs_one_request_in_each_interval),
                 world_test(reload_applies_verify_and_never_postpones_it),
                 world_test(verify_continues_after_a_restart),

@@ -10,9 +10,9 @@
 #define DAY  86400
 #define YEAR (365 * DAY)
 
-/* Restoring a file would wake the agent every five minutes. */
+/* Restoring a file would wake the agent every five minutes, and looking up the certificate every hour. */
 #define LEAF(name)                                                                                                     \
-        "secret \"" name "\" {\n path = \"" PKI_ISSUE "\"\n parameters { common_name = \"a.test\" }\n"                 \
+        "secret \"" name "\" {\n path = \"" PKI_ISSUE "\"\n parameters { common_name = \"a.test\" }\n verify = 0\n"    \
         "file \"@/" name "\" { format = \"raw\"  field = \"serial_number\"  restore = false }\n}\n"
 #define IDLE                                                                                                           \
         "secret \"kv\" {\n path = \"kv/a\"\n refresh = \"8760h\"\n file \"@/kv\" { format = \"json\"  restore = "      \

@@ -96,6 +96,16 @@ def test_verify_replaces_a_revoked_certificate(site):
     assert site.health() == "ok"
 
 
+@pytest.mark.real_time("the first lookup takes up to 30 s, and must precede the regular replacement")
+def test_revoked_certificate_is_replaced_without_verify_or_a_rule_for_the_lookup(site):
+    site.start(certificate().replace('verify = "1s"', 'ttl = "90s"'))
+    assert "/cert/" not in site.vault.read(f"sys/policies/acl/{site.mount}")["data"]["policy"]
+    first = site.serial()
+    site.vault.write(f"{site.mount}/revoke", {"serial_number": first})
+    wait_until("another certificate", lambda: site.serial() != first)
+    assert "because the certificate was revoked" in site.agent.log()
+
+
 def test_revoked_certificate_is_served_while_its_role_cannot_issue(site):
     site.start(certificate())
     first = site.serial()
