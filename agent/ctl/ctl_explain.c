@@ -227,6 +227,8 @@ static void print_secret(const json_t *secret, const struct ctl_who *who, const 
                 ctl_add_when(&when, expires);
         ctl_print("%s: %s, %s%s%s; from %s", json_str(secret, "name"), json_str(secret, "kind"),
                   json_str(secret, "state"), expires ? ", expires " : "", buf_text(&when), json_str(secret, "path"));
+        if (json_flag(secret, "expires_with_token"))
+                ctl_print("  limited by the agent's Vault token: the lease expires when that token does");
         if (serial)
                 ctl_print("  serial number: %s", serial);
         if (json_u64(secret, "kv_secret_version", &kv_version))

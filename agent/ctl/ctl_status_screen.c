@@ -92,6 +92,8 @@ const char *ctl_screen_action(const json_t *secret)
                 return "request";
         if (strcmp(action, "look-up") == 0 && json_str(secret, "serial_number"))
                 return "check revocation";
+        if (strcmp(action, "renew") == 0 && strcmp(ctl_or_dash(json_str(secret, "why")), "token") == 0)
+                return "renew token";
         return translate(actions, action, action);
 }
 
