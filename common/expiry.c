@@ -63,7 +63,7 @@ static size_t print_piece(const char *text, size_t len, char ret_piece[PIECE_MAX
         return size;
 }
 
-static void set_subject(struct expiry *e, const char *text, size_t len)
+static void print_text(const char *text, size_t len, char *ret_name)
 {
         size_t used = 0, cut = 0;
 
@@ -71,37 +71,49 @@ static void set_subject(struct expiry *e, const char *text, size_t len)
                 char piece[PIECE_MAX];
 
                 at += print_piece(text + at, len - at, piece);
-                if (used + strlen(piece) >= sizeof(e->subject)) {
-                        memcpy(e->subject + cut, CUT_MARK, sizeof(CUT_MARK));
+                if (used + strlen(piece) >= EXPIRY_NAME_MAX) {
+                        memcpy(ret_name + cut, CUT_MARK, sizeof(CUT_MARK));
                         return;
                 }
-                memcpy(e->subject + used, piece, strlen(piece) + 1);
+                memcpy(ret_name + used, piece, strlen(piece) + 1);
                 used += strlen(piece);
-                if (used + sizeof(CUT_MARK) <= sizeof(e->subject))
+                if (used + sizeof(CUT_MARK) <= EXPIRY_NAME_MAX)
                         cut = used;
         }
+}
+
+static void print_name(const X509_NAME *name, char *ret_name)
+{
+        BIO *text = BIO_new(BIO_s_mem());
+
+        *ret_name = '\0';
+        if (text && X509_NAME_print_ex(text, name, 0, XN_FLAG_RFC2253 & ~ASN1_STRFLGS_ESC_MSB) > 0) {
+                char *bytes = NULL;
+                long len = BIO_get_mem_data(text, &bytes);
+
+                print_text(bytes, (size_t)len, ret_name);
+        }
+        BIO_free(text);
 }
 
 struct expiry expiry_read(const X509 *cert)
 {
         struct expiry e;
-        BIO *text;
 
         if (!cert)
                 return (struct expiry){0};
         (void)ERR_set_mark(); /* An error that stayed in the queue would fail the TLS connection. */
         e = expiry_plan(usec_of(X509_get0_notBefore(cert)), usec_of(X509_get0_notAfter(cert)));
-        text = BIO_new(BIO_s_mem());
-        if (text &&
-            X509_NAME_print_ex(text, X509_get_subject_name(cert), 0, XN_FLAG_RFC2253 & ~ASN1_STRFLGS_ESC_MSB) > 0) {
-                char *name = NULL;
-                long len = BIO_get_mem_data(text, &name);
-
-                set_subject(&e, name, (size_t)len);
-        }
-        BIO_free(text);
+        print_name(X509_get_subject_name(cert), e.subject);
         (void)ERR_pop_to_mark();
         return e;
+}
+
+void expiry_issuer(const X509 *cert, char ret_name[EXPIRY_NAME_MAX])
+{
+        (void)ERR_set_mark();
+        print_name(X509_get_issuer_name(cert), ret_name);
+        (void)ERR_pop_to_mark();
 }
 
 bool expiry_limits(const struct expiry *ca, const struct expiry *issued)

@@ -420,16 +420,17 @@ static void finish(struct http_call *call, int error, const char *detail)
 }
 
 /* Returns a new message that adds the remedy to libcurl's reason for refusing a certificate, or NULL. */
-static char *explain_refusal(const char *detail)
+static char *explain_refusal(const char *detail, const char *issuer)
 {
         if (strstr(detail, "hostname mismatch") || strstr(detail, "subject name"))
                 return mem_printf("%s; use an address or tls_server_name that the certificate lists", detail);
         if (strstr(detail, "issuer certificate") || strstr(detail, "in certificate chain"))
-                return mem_printf("%s; trust the issuing CA (for Vault, in ca_cert), or have the server send its "
-                                  "full chain, with trusted copies of cross-signed CAs first",
-                                  detail);
+                return mem_printf(
+                        "%s; trust the issuing CA \"%s\" (for Vault, in ca_cert), or have the server send its "
+                        "full chain, with trusted copies of cross-signed CAs first",
+                        detail, issuer);
         if (strstr(detail, "self-signed") || strstr(detail, "self signed"))
-                return mem_printf("%s; trust the server's certificate (for Vault, in ca_cert)", detail);
+                return mem_printf("%s; trust the server's certificate \"%s\" (for Vault, in ca_cert)", detail, issuer);
         return NULL;
 }
 
@@ -452,7 +453,7 @@ static void finish_curl(struct http_call *call, CURLcode code)
         if (code == CURLE_SSL_CACERT_BADFILE && http_trust_error(call->client->model.trust))
                 detail = http_trust_error(call->client->model.trust);
         if (code == CURLE_PEER_FAILED_VERIFICATION)
-                explained = explain_refusal(detail);
+                explained = explain_refusal(detail, http_trust_refused_issuer(call->client->model.trust));
         finish(call, error, explained ? explained : detail);
 }
 

@@ -254,7 +254,7 @@ static CURLcode set_up_tls(SSL_CTX *ctx, struct http_trust *trust, bool is_for_p
                 http_trust_add_to(trust, ctx);
         else if (!http_trust_install(trust, ctx))
                 return CURLE_OUT_OF_MEMORY;
-        http_verify_install(ctx, false);
+        http_verify_install(ctx, trust, false);
         http_client_tls_tune(ctx);
         return CURLE_OK;
 }
@@ -278,7 +278,7 @@ static CURLcode on_curl_tls_with_name(CURL *easy, void *ssl_ctx, void *trust)
 {
         CURLcode code = on_curl_tls(easy, ssl_ctx, trust);
 
-        http_verify_install(ssl_ctx, true);
+        http_verify_install(ssl_ctx, trust, true);
         return code;
 }
 

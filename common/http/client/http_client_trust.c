@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "common/buf.h"
+#include "common/expiry.h"
 #include "common/http/client/http_client.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -38,6 +39,7 @@ struct http_trust {
         STACK_OF(X509) * certs;
         unsigned char digest[SHA256_DIGEST_LENGTH]; /* Of the sources that certs was parsed from. */
         char *error, *warning;
+        char refused_issuer[EXPIRY_NAME_MAX];
 };
 
 enum source_kind {
@@ -345,6 +347,16 @@ bool http_trust_install(const struct http_trust *t, SSL_CTX *ctx)
         }
         http_trust_add_to(t, ctx);
         return true;
+}
+
+void http_trust_note_refused(struct http_trust *t, const X509 *cert)
+{
+        expiry_issuer(cert, t->refused_issuer);
+}
+
+const char *http_trust_refused_issuer(const struct http_trust *t)
+{
+        return t->refused_issuer;
 }
 
 void http_trust_set_exclusive(struct http_trust *t)

@@ -7,6 +7,7 @@
 struct http_client_config;
 struct http_trust;
 struct ssl_ctx_st; /* SSL_CTX */
+struct x509_st;    /* X509 */
 
 /* New. Copies ca_cert, ca_path, ca_pem, system_ca_file and system_ca_dirs, and reads nothing yet. */
 struct http_trust *http_trust_new(const struct http_client_config *config);
@@ -19,6 +20,10 @@ bool http_trust_is_unlistable(const char *dir);
 const char *http_trust_load(struct http_trust *t);
 const char *http_trust_error(const struct http_trust *t);   /* Borrowed: the result of the last load. */
 const char *http_trust_warning(const struct http_trust *t); /* Borrowed: the first file that it skipped, or NULL. */
+
+/* Remembers the issuer of the certificate at which a server's chain was refused. */
+void http_trust_note_refused(struct http_trust *t, const struct x509_st *cert);
+const char *http_trust_refused_issuer(const struct http_trust *t); /* Borrowed: the name of the last such issuer, or "". */
 
 /* Adds the loaded CAs to those that ctx trusts already. */
 void http_trust_add_to(const struct http_trust *t, struct ssl_ctx_st *ctx);

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/http/client/http_client_trust.h"
 #include "common/mem.h"
 
 #define LABEL_CHARS   "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
@@ -107,16 +108,17 @@ struct expiry http_verify_limit(const SSL *ssl)
         return expiry_read(ssl && limit_index >= 0 ? SSL_get_ex_data(ssl, limit_index) : NULL);
 }
 
-static int verify_chain(X509_STORE_CTX *ctx, void *arg)
+static int verify_chain(X509_STORE_CTX *ctx, void *trust)
 {
         STACK_OF(X509) *sent = X509_STORE_CTX_get0_untrusted(ctx), *reordered = find_order(ctx, sent);
         int r;
 
-        (void)arg;
         X509_STORE_CTX_set0_untrusted(ctx, reordered ? reordered : sent);
         r = X509_verify_cert(ctx);
         if (r == 1)
                 note_limit(ctx);
+        else if (X509_STORE_CTX_get_current_cert(ctx))
+                http_trust_note_refused(trust, X509_STORE_CTX_get_current_cert(ctx));
         X509_STORE_CTX_set0_untrusted(ctx, sent);
         sk_X509_free(reordered);
         return r == 1;
@@ -149,12 +151,12 @@ static bool is_issued_for(X509 *cert, const char *host)
                (wildcard && X509_check_host(cert, wildcard, 0, listed_only, NULL) == 1);
 }
 
-static int verify_chain_and_name(X509_STORE_CTX *ctx, void *arg)
+static int verify_chain_and_name(X509_STORE_CTX *ctx, void *trust)
 {
         const SSL *ssl = X509_STORE_CTX_get_ex_data(ctx, SSL_get_ex_data_X509_STORE_CTX_idx());
         const char *host = ssl ? SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name) : NULL;
 
-        if (!verify_chain(ctx, arg))
+        if (!verify_chain(ctx, trust))
                 return 0;
         if (host && is_issued_for(X509_STORE_CTX_get0_cert(ctx), host))
                 return 1;
@@ -162,7 +164,7 @@ static int verify_chain_and_name(X509_STORE_CTX *ctx, void *arg)
         return 0;
 }
 
-void http_verify_install(SSL_CTX *ctx, bool checks_name)
+void http_verify_install(SSL_CTX *ctx, struct http_trust *trust, bool checks_name)
 {
-        SSL_CTX_set_cert_verify_callback(ctx, checks_name ? verify_chain_and_name : verify_chain, NULL);
+        SSL_CTX_set_cert_verify_callback(ctx, checks_name ? verify_chain_and_name : verify_chain, trust);
 }

@@ -59,3 +59,13 @@ def test_login_completes_after_the_client_disconnects(stand):
     finally:
         stand.bao.process.send(signal.SIGCONT)
     agent.process.wait_for("a new token", lambda: accessor(stand) != first)
+
+
+def test_relogin_names_the_issuer_that_is_not_trusted(scratch, pair):
+    agent = daemons.Agent(scratch, pair.bao.address)
+    agent.configure('listener "unix" { address = "@/agent.sock" }\nsecret "a" { path = "kv/a"  file "@/a" {} }')
+    agent.start(ready=False).wait_log("polling Vault's health")
+    issuer = subprocess.run(["openssl", "x509", "-noout", "-subject", "-nameopt", "RFC2253", "-in", pair.bao.ca_file],
+                            capture_output=True, text=True, check=True).stdout.strip().removeprefix("subject=")
+    code, output = relogin(agent)
+    assert code != 0 and f'"{issuer}" (for Vault, in ca_cert)' in output
