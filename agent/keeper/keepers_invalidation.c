@@ -1,4 +1,4 @@
-/* agent/keeper/keepers_invalidation.c: finds the secrets that a write through the proxy has changed, and waits for their new values. */
+/* agent/keeper/keepers_invalidation.c: finds the secrets that a write has changed, and lets the proxy wait for their new values. */
 #include "agent/keeper/keeper.h"
 
 #include <string.h>
@@ -25,9 +25,12 @@ static const char *without_endpoint(const char *rest, bool is_list)
 /* A KV write can change each version of the secret, its metadata, and the list of each directory above it. */
 static bool changes_kv(const struct keepers_write *write, const struct spec *spec)
 {
-        const char *written = write->path + write->mount_len, *name = spec->path + write->mount_len - 1;
+        const char *written = write->path + write->mount_len, *name;
         size_t len;
 
+        if (strncmp(spec->path, write->path, write->mount_len - 1) != 0)
+                return false;
+        name = spec->path + write->mount_len - 1;
         if (*name != '/' && *name != '\0')
                 return false;
         name += *name == '/';
@@ -66,8 +69,7 @@ static json_t *invalidate_copies(const struct keepers *all, const struct keepers
 
         if (write->kv_version > 0) {
                 for (struct keeper *k = all->first; k; k = k->next)
-                        if (k->cfg && strncmp(k->cfg->spec.path, write->path, write->mount_len - 1) == 0 &&
-                            changes_kv(write, &k->cfg->spec))
+                        if (k->cfg && changes_kv(write, &k->cfg->spec))
                                 invalidate(k, &pending);
                 return pending;
         }
@@ -97,6 +99,27 @@ struct invalidation *keepers_invalidate(struct keepers *all, const struct keeper
         LIST_INSERT_HEAD(&all->invalidations, inv, link);
         loop_timer_in(inv->timer, WAIT_USEC);
         return inv;
+}
+
+/*
+ * A template that stores a value if none exists must see that value. One that computes its write from what it reads would never
+ * stop writing, so each secret follows once in its refresh interval.
+ */
+void keepers_follow_write(const struct keeper *writer)
+{
+        const struct mount *mount = keeper_mount(writer);
+        cleanup_free char *path = NULL;
+        uint64_t now = keeper_now().boot_usec;
+        struct keepers_write write;
+
+        if (!mount_is_static(mount))
+                return;
+        path = mount_api_path(mount, writer->cfg->spec.path, "data");
+        write = (struct keepers_write){path, strlen(mount->path), mount->kv_version};
+        writer->all->writes++;
+        for (struct keeper *k = writer->all->first; k; k = k->next)
+                if (k->cfg && now >= k->follow_usec && changes_kv(&write, &k->cfg->spec) && keeper_invalidate(k))
+                        k->follow_usec = usec_add(now, k->cfg->refresh_usec);
 }
 
 struct invalidation *keepers_invalidation_free(struct invalidation *inv)
