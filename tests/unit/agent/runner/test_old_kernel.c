@@ -43,14 +43,15 @@ static void command_starts_without_close_range(void **state)
         (void)state;
         assert_int_equal(dup2(STDERR_FILENO, 200), 200);
         for (size_t i = 0; i < array_len(errors); i++) {
-                int output_fd, status;
+                int output_fd, failure_fd, status;
                 pid_t pid;
 
                 refuse_close_range(errors[i]);
-                assert_int_equal(program_start(&command, &pid, &output_fd), 0);
+                assert_int_equal(program_start(&command, &pid, &output_fd, &failure_fd), 0);
                 assert_int_equal(waitpid(pid, &status, 0), pid);
                 assert_int_equal(status, 0);
                 close(output_fd);
+                close(failure_fd);
         }
 }
 
