@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 struct config;
+struct own_pid_file;
 struct runner;
 
 struct agent_options {
@@ -13,6 +14,7 @@ struct agent_options {
         size_t config_paths_len;
         bool exit_after_auth;
         struct runner *runner; /* stolen: runs programs */
+        struct own_pid_file *pid_file; /* borrowed; may be NULL */
 };
 
 /* Steals config. Return: the process's exit code, once it was told to end. */

@@ -11,6 +11,7 @@
 #include "agent/command_line.h"
 #include "agent/config/config.h"
 #include "agent/config/config_environment.h"
+#include "agent/own_pid_file.h"
 #include "agent/render/render_config.h"
 #include "agent/runner/runner.h"
 #include "agent/token_command.h"
@@ -84,22 +85,6 @@ static int print_policy(const struct command_line *cl)
         return written ? 0 : 1;
 }
 
-static int write_pid_file(const char *path)
-{
-        const struct fs_owner owner = {.uid = (uid_t)-1, .gid = (gid_t)-1, .mode = 0644};
-        char text[16];
-        int len = snprintf(text, sizeof(text), "%d\n", (int)getpid()),
-            err = path ? fs_write_whole(path, text, (size_t)len, &owner) : 0;
-
-        /* The file may have been made for the agent in a directory that is closed to it, like /run. */
-        if (fs_forbids_rename(err) &&
-            fs_overwrite(path, text, (size_t)len, &(struct fs_owner){(uid_t)-1, (gid_t)-1, FS_MODE_LEAVE}) == 0)
-                return 0;
-        if (err < 0)
-                log_error("writing pid_file %s failed: %s", path, fs_strerror(err));
-        return err;
-}
-
 /* Without them there is no safe connection to Vault, and no name for a file that nobody guesses. Waits while the kernel is gathering them. */
 static bool has_random_numbers(void)
 {
@@ -116,7 +101,6 @@ static int start(const struct command_line *cl, struct runner *runner)
         struct agent_options options = {.config_paths = cl->paths, .config_paths_len = cl->paths_len, .runner = runner};
         struct config_findings findings = {0};
         struct config *config = config_load_for_start(cl->paths, cl->paths_len, CONFIG_FULL, &findings);
-        cleanup_free char *pid_file = NULL;
         int code = findings.in_template ? 2 : 1;
         bool ready;
 
@@ -126,17 +110,15 @@ static int start(const struct command_line *cl, struct runner *runner)
         ready = config && has_random_numbers();
         config_findings_log(&findings);
         config_findings_done(&findings);
-        if (!ready || write_pid_file(config->process.pid_file) < 0) {
+        if (!ready || own_pid_file_new(config->process.pid_file, &options.pid_file) < 0) {
                 config_free(config);
                 runner_free(runner);
                 return code;
         }
-        pid_file = mem_strdup(config->process.pid_file);
         options.exit_after_auth = config->process.exit_after_auth && !config->process.has_child;
         log_info("leasekeeperd " LEASEKEEPER_VERSION " starts");
         code = agent_run(&options, config);
-        if (pid_file)
-                (void)fs_remove_file(pid_file);
+        own_pid_file_free(options.pid_file);
         return code;
 }
 
