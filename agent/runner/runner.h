@@ -34,6 +34,7 @@ struct runner_command {
         const char *shell;       /* text for sh -c */
         const char *pid_file;    /* the process that it names gets signo */
         int signo;
+        bool may_signal_agent;     /* pid_file is the agent's own, so a signal to the agent is intended. */
         uint64_t since_usec;       /* CLOCK_BOOTTIME: a program that started later gets no signal. 0: any does */
         const char *unit, *action; /* "nginx.service", "reload-or-restart": by the system's service manager, until its job is done */
         const char *const *env;    /* "NAME=value", NULL at the end; wiped after use. NULL: RUNNER_PATH alone */
