@@ -8,8 +8,10 @@
 #include "agent/config/config_method.h"
 #include "agent/config/config_namespace.h"
 #include "agent/config/config_pattern.h"
+#include "agent/config/config_secret.h"
 #include "agent/keeper/keeper_verify.h"
 #include "agent/login/methods/auth_method.h"
+#include "agent/render/render_call.h"
 #include "agent/render/render_config.h"
 #include "agent/template/template.h"
 #include "agent/vault/vault_api.h"
@@ -183,14 +185,23 @@ static bool may_be_pki(const char *path, const struct verb *verb)
                 !strstr(path, "ssh/") && !strstr(path, "transit/"));
 }
 
-/* Only KV tells what is new from what is there. */
-static void allow_write(struct needs *n, const char *path)
+static void withhold_rule(struct needs *n, const char *path, const char *objection)
+{
+        cleanup_free char *whole = mem_printf("%s%s", n->top, path);
+
+        buf_str(&n->unknown, "# No rule for ");
+        buf_json_str(&n->unknown, whole, strlen(whole));
+        buf_printf(&n->unknown, ": %s\n", objection);
+}
+
+/* Only KV tells what is new from what is there. may_store: the write may be meant for KV version 2, and omit data/. */
+static void allow_write(struct needs *n, const char *path, bool may_store)
 {
         const struct verb *verb = verb_of(path);
         size_t kv_len = verb ? 0 : kv_mount_len(path);
 
         allow(n, path, kv_len > 0 || (!verb && strstr(path, "/data/")) ? CAN_CREATE | CAN_UPDATE : CAN_UPDATE);
-        if (kv_len > 0)
+        if (kv_len > 0 && may_store)
                 allow_short_form(n, path, "data", CAN_CREATE | CAN_UPDATE);
         if (verb ? verb->leases || may_be_pki(path, verb) : kv_len == 0 && !is_own(path))
                 expect_leases(n);
@@ -272,14 +283,20 @@ static void allow_ca_checks(struct needs *n, const char *path, const json_t *par
 
 static void allow_template_write(struct needs *n, const char *path, const struct template_call *call)
 {
-        cleanup_json json_t *parameters = strcmp(call->function, "pkiCert") == 0 ? NULL : json_object();
+        bool is_pki_cert = strcmp(call->function, "pkiCert") == 0;
+        cleanup_json json_t *parameters = is_pki_cert ? NULL : json_object();
+        struct write_verdict verdict = render_call_verdict(call);
 
+        if (verdict.objection) {
+                withhold_rule(n, path, verdict.objection);
+                return;
+        }
         for (const char *const *pair = call->literals + 1; parameters && *pair; pair++) {
                 cleanup_free char *key = mem_strndup(*pair, strcspn(*pair, "="));
 
                 json_object_set_new(parameters, key, json_true());
         }
-        allow_write(n, path);
+        allow_write(n, path, !is_pki_cert);
         allow_ca_checks(n, path, parameters);
 }
 
@@ -329,14 +346,17 @@ static void allow_secret(struct needs *n, const char *base, const struct config_
         cleanup_free char *path = path_of(s->spec.path + top_len, false);
         const struct secret *sent = s->spec.parameters;
         cleanup_json json_t *parameters = sent ? json_read(secret_bytes(sent), secret_len(sent), NULL, 0) : NULL;
+        struct write_verdict verdict = config_secret_verdict(s, NULL, 0);
 
         n->top = mem_printf("%s%.*s", base, (int)top_len, s->spec.path);
         if (s->spec.bundle) { /* Listing the issuers needs no permission. */
                 allow_issuers(n, path, strlen(path) - strlen(SPEC_BUNDLE_SUFFIX));
         } else if (spec_is_read(&s->spec)) {
                 allow_read(n, path);
+        } else if (verdict.objection) {
+                withhold_rule(n, path, verdict.objection);
         } else {
-                allow_write(n, path);
+                allow_write(n, path, false);
                 allow_ca_checks(n, path, parameters);
         }
         if (s->spec.certificate)

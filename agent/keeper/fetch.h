@@ -7,6 +7,7 @@
 
 #include "agent/keeper/mounts.h"
 #include "agent/keeper/source.h"
+#include "agent/vault/write_rule.h"
 
 /* A folder still lists a deleted secret of KV version 2, so one deletion stops a template that reads each entry. */
 #define FETCH_LOOP_HINT "; a loop over a folder can skip it with optionalSecret"
@@ -35,6 +36,7 @@ struct fetch { /* All zero at first. Only fetch.c writes it. */
         unsigned hidden_epoch;   /* 1 + the epoch of the mounts in which the lookup was denied; 0: never */
         enum fetch_mount mount : 8;
         bool tries_config; /* the next read of MOUNT/config is of the KV engine's settings */
+        bool is_refused;   /* The rule for writes stopped the last request, and is likely to stop the next one. */
         bool continues;    /* the next attempt continues the scan; any other end of an attempt discards it */
 };
 
@@ -85,7 +87,9 @@ enum fetch_step fetch_begin(struct fetch *f, const struct fetch_secret *s);
 /* Return: true if on_key will be called, and must call fetch_take_key(). Otherwise the key was generated at once. */
 bool fetch_make_key(struct fetch *f, struct keymaker *keymaker, void (*on_key)(struct keypair *key, void *arg), void *arg);
 void fetch_take_key(struct fetch *f, struct keypair *key); /* steals key; NULL: it could not be generated */
-int fetch_build(const struct fetch *f, const struct fetch_secret *s, struct vault_request *ret, char **ret_error);
+struct write_verdict fetch_verdict(const struct fetch_secret *s); /* By what is known of the mount. s->cfg must not be NULL. */
+/* -EACCES and ret_error (new): the request must not be sent. Any other -errno: it cannot be built. */
+int fetch_build(struct fetch *f, const struct fetch_secret *s, struct vault_request *ret, char **ret_error);
 struct fetch_result fetch_on_mount(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply);
 struct fetch_result fetch_on_response(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply);
 /* Return: new: an error or warning of Vault without the parameter values that it quotes, which may be secrets. */

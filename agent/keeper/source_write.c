@@ -6,7 +6,6 @@
 #include "agent/keeper/mounts.h"
 #include "agent/keeper/source.h"
 #include "common/clock.h"
-#include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
@@ -19,9 +18,7 @@ static bool takes(const struct spec *spec)
 static struct secret *body_of(const struct spec *spec, const struct mount *mount)
 {
         struct secret *body = secret_new(secret_len(spec->parameters) + strlen("{\"data\":}"));
-        struct json_text data;
-        bool wraps = mount_is_kv2_data(mount, spec->path) &&
-                     !(spec_parameter(spec, "data", &data) && data.kind == JSON_TEXT_OBJECT);
+        bool wraps = mount_is_kv2_data(mount, spec->path);
 
         (void)secret_append_str(body, wraps ? "{\"data\":" : "");
         (void)secret_append(body, secret_bytes(spec->parameters), secret_len(spec->parameters));

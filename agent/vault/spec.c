@@ -69,6 +69,7 @@ struct spec *spec_copy(const struct spec *s)
         copy->list = s->list;
         copy->optional = s->optional;
         copy->bundle = s->bundle;
+        copy->is_pki_cert = s->is_pki_cert;
         return copy;
 }
 

@@ -30,6 +30,8 @@ struct spec {
         bool list;                            /* the names below path are wanted */
         bool optional;                        /* a read for which "not found" is a result: its content is then SPEC_ABSENT */
         bool bundle;                          /* a trust bundle of a PKI mount; path ends in SPEC_BUNDLE_SUFFIX */
+        /* pkiCert makes the request. This is not part of the identity, so pkiCert and `secret` share a certificate. */
+        bool is_pki_cert;
 };
 
 #define SPEC_ABSENT        "{\"leasekeeper:absent\":true}"

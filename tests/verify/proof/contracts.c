@@ -4,6 +4,7 @@
  */
 #include "tests/verify/proof/contracts.h"
 
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -78,6 +79,12 @@ char *strstr(const char *text, const char *word)
 {
         reads_text(word);
         return any_match(text);
+}
+int fnmatch(const char *pattern, const char *text, int flags)
+{
+        reads_text(pattern);
+        reads_text(text);
+        return any_flag() ? 0 : FNM_NOMATCH;
 }
 
 /* --- JSON --- */

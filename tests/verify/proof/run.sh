@@ -42,7 +42,9 @@ prove() {
 reach_all=
 case ${1:-} in
 vault)
-        prove vault agent/vault -eva-ilevel 100 -eva-widening-delay 50 -eva-split-return-function json_text_find:0 \
+        # Frama-C's fnmatch.h lacks FNM_LEADING_DIR.
+        prove vault agent/vault -cpp-extra-args="-DFNM_LEADING_DIR=8" -eva-ilevel 100 -eva-widening-delay 50 \
+                -eva-split-return-function json_text_find:0 \
                 -eva-slevel-function json_text_find:4,keep_text:8,copy_list:20,parse_list:60,add_list:20,free_list:20 \
                 tests/verify/proof/vault.c tests/verify/proof/contracts.c agent/vault/*.c
         ;;

@@ -6,6 +6,7 @@
 #include "agent/vault/vault_api.h"
 #include "agent/vault/vault_error.h"
 #include "agent/vault/vault_made.h"
+#include "agent/vault/write_rule.h"
 #include "common/clock.h"
 #include "common/http/client/http_client.h"
 #include "common/json/json_text.h"
@@ -89,6 +90,15 @@ static void read_errors(void)
         vault_error_node(&http, any_json());
 }
 
+static void decide_write(void)
+{
+        write_rule_decide(&(struct write_request){.author = any(0, WRITE_AUTHORS - 1),
+                                                  .path = any_text(),
+                                                  .parameters = any_flag() ? secret_new(0) : NULL,
+                                                  .mount_type = any_text_or_null(),
+                                                  .mount_len = any(0, TEXT_MAX)});
+}
+
 static void with_lists(void)
 {
         list_len = any(0, LIST_MAX);
@@ -116,6 +126,8 @@ int main(void)
         body_len = TEXT_MAX;
         if (any_flag())
                 with_lists();
+        else if (any_flag())
+                decide_write();
         else
                 with_bodies();
         return 0;

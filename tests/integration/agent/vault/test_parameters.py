@@ -62,20 +62,3 @@ def test_a_data_key_of_transit_is_made_again_at_refresh(stand):
     second = stand.secret("key", f"?consumer=looker&after={first['version']}&wait=30s")["data"]
     assert second != first["data"] and len(base64.b64decode(second["plaintext"])) == 16
     assert stand.vault.write(f"{mount}/decrypt/app", {"ciphertext": second["ciphertext"]})["data"]["plaintext"] == second["plaintext"]
-
-
-@pytest.mark.quick
-def test_kv_version_2_gets_its_data_once_and_numbers_as_numbers(stand):
-    stand.provision()
-    mount = f"{stand.names.prefix}numbers"
-    stand.vault.write(f"sys/mounts/{mount}", {"type": "kv", "options": {"version": "2"}})
-    rules = policy_text(stand.names) + f'path "{mount}/data/*" {{ capabilities = ["create", "update"] }}\n'
-    stand.vault.call("PUT", f"sys/policies/acl/{stand.names.policy}", {"policy": rules})
-    content = f"n = [0.1, {2**64 + 1}]"
-    bodies = {"bare": content, "whole": f"data {{ {content} }}"}
-    stand.start_agent(secrets="".join(f'secret "{name}" {{ path = "{mount}/{name}"  parameters {{ {body} }}\n'
-                                      f'allow {{ user = "{stand.ids.app}" }} }}\n' for name, body in bodies.items()))
-    for name in bodies:
-        stand.secret(name)
-        got = stand.vault.call("GET", f"{mount}/data/{name}")["data"]["data"]["n"]
-        assert got[0] == 0.1 and abs(got[1] - 2**64) < 2**12  # the server may round it, but it is no string

@@ -1,0 +1,213 @@
+/*
+ * agent/vault/write_rule.c: finds out what a write would change, and looks up whether its author may change that.
+ *
+ * The tables list what must not be written rather than what may be, because engines keep gaining operations, while roles and
+ * configurations have the same paths in every engine.
+ */
+#include "agent/vault/write_rule.h"
+
+#include <fnmatch.h>
+#include <string.h>
+
+#include "common/mem.h"
+#include "common/secret.h"
+
+#define PATTERNS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define WHOLE         FNM_PATHNAME                     /* A pattern must match to the end of the path. */
+#define LEADING       (FNM_PATHNAME | FNM_LEADING_DIR) /* More segments may follow the match. */
+
+enum target {
+        TARGET_OPERATION,      /* Vault issues or computes something, as far as we can tell. */
+        TARGET_STORED,         /* A secret in KV or the cubbyhole. */
+        TARGET_STORED_VERSION, /* The same, but the only parameter looks like an attempt to read a version. */
+        TARGET_SETTINGS,       /* A role, key or configuration, or an administrative action such as a revocation. */
+        TARGETS
+};
+
+#define BY_PARAMETERS                                                                                                  \
+        "parameters would overwrite this stored secret; remove them, and to read a version, append ?version=N to the " \
+        "path"
+#define BY_VERSION                                                                                                     \
+        "the parameter \"version\" would overwrite this stored secret; to read a version, append ?version=N to the "   \
+        "path instead"
+#define BY_CERTIFICATE "the request for a certificate would overwrite a stored secret; use the path of a PKI mount"
+#define BY_PKI_CERT    "pkiCert would overwrite this stored secret; read it with the function secret instead"
+#define OF_SETTINGS                                                                                                    \
+        "a write to this path would change Vault's settings; use a path that returns a secret, such as pki/issue/ROLE"
+#define OF_SETTINGS_BY_TEMPLATE                                                                                        \
+        "a write to this path changes Vault's settings; correct the path, or write its rule by hand if that is "       \
+        "intended"
+
+static const struct write_verdict verdicts[WRITE_AUTHORS][TARGETS] = {
+        [WRITE_BY_SECRET_BLOCK] = {[TARGET_STORED] = {true, BY_PARAMETERS},
+                                   [TARGET_STORED_VERSION] = {true, BY_VERSION},
+                                   [TARGET_SETTINGS] = {true, OF_SETTINGS}},
+        [WRITE_BY_CERTIFICATE_BLOCK] = {[TARGET_STORED] = {true, BY_CERTIFICATE},
+                                        [TARGET_STORED_VERSION] = {true, BY_CERTIFICATE},
+                                        [TARGET_SETTINGS] = {true, OF_SETTINGS}},
+        [WRITE_BY_PKI_CERT] = {[TARGET_STORED] = {true, BY_PKI_CERT},
+                               [TARGET_STORED_VERSION] = {true, BY_PKI_CERT},
+                               [TARGET_SETTINGS] = {true, OF_SETTINGS}},
+        [WRITE_BY_TEMPLATE] =
+                {[TARGET_STORED_VERSION] = {true, BY_VERSION}, [TARGET_SETTINGS] = {false, OF_SETTINGS_BY_TEMPLATE}},
+};
+
+static const char *const storing_types[] = {"kv", "generic", "cubbyhole", "ns_cubbyhole", NULL};
+
+static const struct {
+        const char *const *engines; /* They match the mount's type, or its name if the type is unknown. */
+        const char *const *paths;   /* They are relative to the mount. */
+} settings[] = {
+        {PATTERNS("*"), PATTERNS("config", "config/*", "role/*", "roles/*", "static-role/*", "static-roles/*",
+                                 "rotate-*", "rotate-*/*")},
+        {PATTERNS("*pki*"), PATTERNS("issuer/*", "issuer/*/revoke", "issuers/import/*", "issuers/generate/root/*",
+                                     "key/*", "keys/import", "root/generate/*", "root/rotate/*", "root/replace",
+                                     "intermediate/set-signed", "cel/roles/*", "revoke", "revoke-with-key", "tidy")},
+        {PATTERNS("*ssh*"), PATTERNS("issuer/*", "issuers/import", "issuers/import/*")},
+        {PATTERNS("*transit*"),
+         PATTERNS("keys/*", "keys/*/config", "keys/*/rotate", "keys/*/trim", "keys/*/import*", "restore", "restore/*")},
+        {PATTERNS("*totp*"), PATTERNS("keys/*")},
+        {PATTERNS("database"), PATTERNS("reset/*")},
+        {PATTERNS("gcpkms"), PATTERNS("keys/*", "keys/*/*")},
+        {PATTERNS("gcp"),
+         PATTERNS("roleset/*", "static-account/*", "impersonated-account/*", "*/*/rotate", "*/*/rotate-key")},
+        {PATTERNS("ldap", "openldap", "ad"), PATTERNS("library/*")},
+        {PATTERNS("approle"), PATTERNS("role/*/role-id", "role/*/policies", "role/*/*/destroy")},
+        {PATTERNS("userpass"), PATTERNS("users/*", "users/*/*")},
+        {PATTERNS("token", "ns_token"), PATTERNS("revoke*", "tidy")},
+        {PATTERNS("identity", "ns_identity"), PATTERNS("oidc/config", "oidc/role/*", "oidc/key/*", "oidc/key/*/rotate",
+                                                       "oidc/client/*", "entity/*/*", "group/*/*")},
+        {PATTERNS("sys", "system", "ns_system"),
+         PATTERNS("policy/*", "policies/*/*", "mounts/*", "mounts/*/tune", "auth/*", "auth/*/tune", "leases/revoke*")},
+};
+
+/* --- what the spelling of a path shows if its mount is unknown --- */
+
+/* The name of a role or key follows these operations, even if that name is "config". */
+static const char *const named_operations[] = {
+        "cmac/*", "code/*",  "creds/*",  "datakey/*", "decode/*",        "decrypt/*", "encode/*", "encrypt/*",
+        "hmac/*", "issue/*", "rewrap/*", "sign/*",    "sign-verbatim/*", "sts/*",     "verify/*", NULL};
+/* These operations end a path. */
+static const char *const final_operations[] = {
+        "check-out", "csr", "*secret-id", "hash", "new-eab", "random", "sign-intermediate", "sign-verbatim", NULL};
+/* These may be operations too, but are also ordinary names of roles. */
+static const char *const possible_operations[] = {"generate", "hash",   "key",    "lookup",
+                                                  "random",   "*token", "verify", NULL};
+
+static const char *const certainly_stored[] = {"kv/data/*", "kv[12]/data/*", "secret/data/*", NULL};
+/* Other engines are sometimes mounted below these names, so an operation in the path overrules them. */
+static const char *const probably_stored[] = {"cubbyhole/*", "kv/*",          "kv[12]/*", "kvv[12]/*", "kv[-_]v[12]/*",
+                                              "*[-_]kv/*",   "*[-_]kv[12]/*", "secret/*", "*/data/*",  "*/metadata/*",
+                                              NULL};
+
+/* A template may store a secret with a name such as "config" below these. */
+static const char *const possibly_stored[] = {"kv*/*", "*[-_]kv*/*", "secret*/*", "*[-_]secret*/*", NULL};
+
+static bool matches(const char *const *patterns, const char *text, int flags)
+{
+        for (; *patterns; patterns++)
+                if (fnmatch(*patterns, text, flags) == 0)
+                        return true;
+        return false;
+}
+
+/* Return: what follows the first slash, or "" if there is none. */
+static const char *next_segment(const char *path)
+{
+        while (*path)
+                if (*path++ == '/')
+                        break;
+        return path;
+}
+
+static bool matches_at_any_segment(const char *const *patterns, const char *path, int flags)
+{
+        for (; *path; path = next_segment(path))
+                if (matches(patterns, path, flags))
+                        return true;
+        return false;
+}
+
+/* Only the first segment of engine counts. */
+static bool is_setting(const char *engine, const char *below_mount)
+{
+        for (size_t i = 0; i < array_len(settings); i++)
+                if (matches(settings[i].engines, engine, LEADING) && matches(settings[i].paths, below_mount, WHOLE))
+                        return true;
+        return false;
+}
+
+static bool looks_stored(const char *path, bool names_version)
+{
+        const char *rest = next_segment(path);
+
+        if (matches_at_any_segment(certainly_stored, path, LEADING))
+                return true;
+        if (!matches_at_any_segment(probably_stored, path, LEADING))
+                return false;
+        if (names_version)
+                return true;
+        return !matches_at_any_segment(named_operations, rest, LEADING) &&
+               !matches_at_any_segment(final_operations, rest, WHOLE) &&
+               !matches_at_any_segment(possible_operations, rest, LEADING);
+}
+
+/* The mount may end at any slash before an operation. */
+static bool looks_like_setting(const char *path)
+{
+        if (matches_at_any_segment(final_operations, next_segment(path), WHOLE))
+                return false;
+        for (; *path; path = next_segment(path)) {
+                const char *below_mount = next_segment(path);
+
+                if (matches(named_operations, below_mount, LEADING))
+                        return false;
+                if (is_setting(path, below_mount))
+                        return true;
+        }
+        return false;
+}
+
+/* --- the decision --- */
+
+/* Any other value than a whole number, such as the name of a release, cannot be meant as a KV version. */
+static bool has_only_version(const struct secret *parameters)
+{
+        const char *text = parameters ? secret_bytes(parameters) : "";
+
+        return fnmatch("{\"version\":\"[0-9]*\"}", text, 0) == 0 && fnmatch("{\"version\":\"*[!0-9]*\"}", text, 0) != 0;
+}
+
+static enum target stored_target(const struct write_request *request)
+{
+        return has_only_version(request->parameters) ? TARGET_STORED_VERSION : TARGET_STORED;
+}
+
+static enum target target_by_spelling(const struct write_request *request)
+{
+        if (looks_stored(request->path, has_only_version(request->parameters)))
+                return stored_target(request);
+        if (!looks_like_setting(request->path))
+                return TARGET_OPERATION;
+        if (request->author == WRITE_BY_TEMPLATE && matches_at_any_segment(possibly_stored, request->path, LEADING))
+                return stored_target(request);
+        return TARGET_SETTINGS;
+}
+
+static enum target target_by_mount(const struct write_request *request)
+{
+        const char *below_mount = request->path;
+
+        if (matches(storing_types, request->mount_type, WHOLE))
+                return stored_target(request);
+        for (size_t i = 0; i < request->mount_len && *below_mount; i++) /* A path may omit the mount's final slash. */
+                below_mount++;
+        return is_setting(request->mount_type, below_mount) ? TARGET_SETTINGS : TARGET_OPERATION;
+}
+
+struct write_verdict write_rule_decide(const struct write_request *request)
+{
+        enum target target = request->mount_type ? target_by_mount(request) : target_by_spelling(request);
+
+        return verdicts[request->author][target];
+}
