@@ -64,6 +64,14 @@ def test_template_may_store_anything_but_a_lone_version_number(site):
     assert site.vault.call("GET", f"{mount}/db")["data"] == {"version": "1.2"}
 
 
+@pytest.mark.parametrize("operation", ["issue", "sign"])
+def test_certificate_block_does_not_overwrite_a_stored_secret(site, operation):
+    path = site.mount("certs", "kv") + f"/{operation}/web"
+    site.put(path, STORED)
+    block = f'certificate "tls" {{ path = "{path}"  {NAME}\n file "{site.dir}/out" {{ }} }}\n'
+    assert_refused(site, block, "use the path of a PKI mount", path)
+
+
 def test_block_does_not_reset_a_role(site):
     role = make_pki(site, "ca") + "/roles/web"
     assert_refused(site, site.secret("out", role, f"parameters {{ {NAME} }}"), "would change Vault's settings", role)
