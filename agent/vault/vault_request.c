@@ -171,7 +171,7 @@ void vault_request_put(struct vault_request *ret, const char *path, const struct
 
 /*
  * A renewal carries no increment: one counts from now and would shorten the lease. A revocation is synchronous: its answer says that the
- * user is gone.
+ * user is gone. That is Vault's default, and a policy that allows only the parameter lease_id would refuse "sync".
  */
 void vault_request_lease(struct vault_request *ret, enum vault_op op, const char *lease_id)
 {
@@ -181,8 +181,6 @@ void vault_request_lease(struct vault_request *ret, enum vault_op op, const char
         json_t *body = json_object();
 
         set_text(body, "lease_id", lease_id);
-        if (op == VAULT_LEASE_REVOKE)
-                json_object_set_new(body, "sync", json_true());
         fill(ret, op, "POST", api_path(path, ""), body);
 }
 

@@ -82,7 +82,7 @@ static void requests_are_as_documented(void **state)
         vault_request_lease(&r, VAULT_LEASE_LOOKUP, "l");
         check_request(&r, "POST", "/v1/sys/leases/lookup", "{\"lease_id\":\"l\"}");
         vault_request_lease(&r, VAULT_LEASE_REVOKE, "l");
-        check_request(&r, "POST", "/v1/sys/leases/revoke", "{\"lease_id\":\"l\",\"sync\":true}");
+        check_request(&r, "POST", "/v1/sys/leases/revoke", "{\"lease_id\":\"l\"}");
         secret_free(id);
         secret_free(secret_id);
 }

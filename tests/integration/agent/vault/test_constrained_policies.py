@@ -1,0 +1,28 @@
+"""Policies whose rules constrain parameters, wrapping or the length of lists."""
+
+import signal
+
+import pytest
+from test_vault_engines import s  # noqa: F401
+
+pytestmark = pytest.mark.vault
+
+
+def rule(path, capability, constraint=""):
+    return f'path "{path}" {{\n capabilities = ["{capability}"]\n {constraint}\n}}\n'
+
+
+def test_revocation_needs_only_the_parameter_lease_id(s):  # noqa: F811
+    mount = s.mount("ssh", "ssh")
+    s.vault.write(f"{mount}/roles/otp", {"key_type": "otp", "default_user": "u", "cidr_list": "127.0.0.0/8"})
+    path = f"{mount}/creds/otp"
+
+    def leases():
+        return s.vault.call("LIST", f"sys/leases/lookup/{path}")["data"]["keys"]
+
+    s.configure(s.secret("out", path, 'grace = "1s"  parameters { ip = "127.0.0.1" }'))
+    s.start(rule(path, "update") + rule("sys/leases/revoke", "update", f'allowed_parameters = {{ "lease_id" = ["{path}/*"] }}'))
+    s.expect("out")
+    first, = leases()
+    s.agent.process.popen.send_signal(signal.SIGUSR1)
+    s.until("the revocation of the first lease", lambda: first not in leases())
