@@ -26,3 +26,15 @@ def test_revocation_needs_only_the_parameter_lease_id(s):  # noqa: F811
     first, = leases()
     s.agent.process.popen.send_signal(signal.SIGUSR1)
     s.until("the revocation of the first lease", lambda: first not in leases())
+
+
+@pytest.mark.parametrize("constraint", ['min_wrapping_ttl = "1s"', 'required_parameters = ["version"]'])
+def test_denial_by_a_constraint_is_not_blamed_only_on_a_missing_rule(s, constraint):  # noqa: F811
+    path = s.mount("kv", "kv-v2") + "/data/app"
+    s.put(path, {"data": {"p": "one"}})
+    s.configure(s.secret("out", path))
+    s.start(rule(path, "read", constraint))
+    s.agent.wait_log("if the policy has that rule, check its constraints on parameters and wrapping")
+    s.stop()
+    assert s.agent.run("-check=live") == 1
+    assert f"the policy has a rule for {path}" in s.agent.log() and "lacks" not in s.agent.log()
