@@ -17,6 +17,7 @@ struct ca_bundle;
 struct config_secret;
 struct key_job;
 struct keymaker;
+struct list_scan;
 struct store_version;
 
 enum fetch_mount {
@@ -32,6 +33,7 @@ struct fetch { /* All zero at first. Only fetch.c writes it. */
         struct keypair *key;     /* if its source needs one */
         struct key_job *key_job; /* the key is being generated */
         struct ca_bundle *bundle; /* the scan of a trust bundle, which takes one attempt for each request */
+        struct list_scan *pages;  /* The pages of a list so far, which also take one attempt each. */
         uint64_t detour_usec;    /* the back-off to return to if a mount recheck or the other meaning of "config" does not help */
         unsigned hidden_epoch;   /* 1 + the epoch of the mounts in which the lookup was denied; 0: never */
         enum fetch_mount mount : 8;
@@ -94,6 +96,7 @@ struct fetch_result fetch_on_mount(struct fetch *f, const struct fetch_secret *s
 struct fetch_result fetch_on_response(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply);
 /* Return: new: an error or warning of Vault without the parameter values that it quotes, which may be secrets. */
 char *fetch_redact(const struct fetch *f, const struct auth *auth, const char *message);
+bool fetch_continues(const struct fetch *f); /* After fetch_end(): will the next attempt continue this one? */
 void fetch_end(struct fetch *f, struct mounts *mounts); /* ends the attempt, however far it got */
 
 void fetch_detour(struct fetch *f, uint64_t *retry_usec); /* Postpones the back-off, so that another assumption is tried now. */

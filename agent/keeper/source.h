@@ -16,6 +16,7 @@
 
 struct ca_bundle;
 struct keypair;
+struct list_scan;
 struct mount;
 struct secret;
 
@@ -24,6 +25,7 @@ struct source_question { /* all borrowed */
         const struct keypair *key;  /* NULL unless needs_key */
         const struct mount *mount;  /* NULL unless asks_mount */
         const struct ca_bundle *bundle; /* NULL unless spec->bundle */
+        const struct list_scan *pages;  /* NULL unless spec->list */
         bool may_be_empty;          /* a write that returns no data counts as a success */
 };
 
@@ -34,6 +36,7 @@ struct source_answer { /* all borrowed */
         const struct keypair *key;       /* NULL: none was needed */
         const struct mount *mount;       /* NULL: not asked about */
         struct ca_bundle *bundle;        /* NULL unless spec->bundle */
+        struct list_scan *pages;         /* NULL unless spec->list */
 };
 
 struct source_content {

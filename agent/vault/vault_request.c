@@ -157,6 +157,15 @@ void vault_request_list(struct vault_request *ret, const char *path)
         fill(ret, VAULT_LIST, "GET", api_path(path, "?list=true"), NULL);
 }
 
+void vault_request_page(struct vault_request *ret, const char *path, const char *after)
+{
+        cleanup_buf struct buf query = BUF_INIT;
+
+        buf_str(&query, "?list=true&after=");
+        buf_percent(&query, after, "");
+        fill(ret, VAULT_LIST, "GET", api_path(path, buf_text(&query)), NULL);
+}
+
 void vault_request_write(struct vault_request *ret, const char *path, const struct secret *parameters)
 {
         fill(ret, VAULT_WRITE, "POST", api_path(path, ""), NULL);

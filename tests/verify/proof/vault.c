@@ -47,6 +47,7 @@ static void make_requests(const struct spec *s, const struct spec_certificate *c
         vault_request_mount(&r, s->path);
         vault_request_read(&r, s->path);
         vault_request_list(&r, s->path);
+        vault_request_page(&r, s->path, any_text());
         vault_request_write(&r, s->path, secret_new(0));
         vault_request_put(&r, s->path, secret_new(0));
         vault_request_lease(&r, any(0, VAULT_OPS - 1), any_text());

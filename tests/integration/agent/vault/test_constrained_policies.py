@@ -1,8 +1,11 @@
 """Policies whose rules constrain parameters, wrapping or the length of lists."""
 
+import json
 import signal
+import urllib.parse
 
 import pytest
+from servers import is_vault
 from test_vault_engines import s  # noqa: F401
 
 pytestmark = pytest.mark.vault
@@ -38,3 +41,31 @@ def test_denial_by_a_constraint_is_not_blamed_only_on_a_missing_rule(s, constrai
     s.stop()
     assert s.agent.run("-check=live") == 1
     assert f"the policy has a rule for {path}" in s.agent.log() and "lacks" not in s.agent.log()
+    s.start(rule(path, "read"))
+    s.expect("out", "one")
+
+
+NAMES = ["a", "b", "b-1", "b/", "c d&+%", "d/", "e", "f", "g", "h", "i", "j", "k", "l", "\u00e9"]
+
+
+def list_names(setup, kind):
+    """Store NAMES in a new mount, configure a template that lists them, and return the mount."""
+    mount = setup.mount("kv", kind)
+    for name in NAMES:
+        quoted = urllib.parse.quote(name + "x" * name.endswith("/"))
+        setup.put(f"{mount}/data/d/{quoted}" if kind == "kv-v2" else f"{mount}/d/{quoted}", {"data": {"p": "x"}})
+    contents = json.dumps(f'{{{{ secrets "{mount}/d" | toJSON }}}}')
+    setup.configure(f'template {{ contents = {contents}  destination = "{setup.dir}/out"  perms = "0600" }}')
+    return mount
+
+
+@pytest.mark.parametrize("kind", ["kv-v2", "kv"])
+@pytest.mark.parametrize("limit", [0, 1, 2])
+def test_list_is_complete_despite_a_pagination_limit(s, kind, limit):  # noqa: F811
+    if limit and is_vault():
+        pytest.skip("only OpenBao has pagination_limit")
+    s.start(rule(list_names(s, kind) + "/*", "list", f"pagination_limit = {limit}" if limit else ""))
+    assert json.loads(s.expect("out")) == NAMES
+    assert "[after" not in s.agent.log()
+    s.stop()
+    assert s.agent.run("-check=live") == 0, s.agent.log()
