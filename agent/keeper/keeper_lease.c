@@ -12,7 +12,7 @@
 #define DENIED_LOOK_UP_USEC (900 * USEC_PER_SEC) /* A 403 suspends lookups for this long. */
 
 /*
- * Return: new: the rule that permits sys/leases/CALL in the namespace of the lease, which may be NULL. A lease ID begins with the
+ * Return: new: advice on the rule for sys/leases/CALL in the namespace of the lease, which may be NULL. A lease ID begins with the
  * secret's path inside that namespace, so whatever precedes it in the configured path is the namespace.
  */
 static char *lease_rule(const struct keeper *k, const struct lease *lease, const char *call)
@@ -29,7 +29,7 @@ static char *lease_rule(const struct keeper *k, const struct lease *lease, const
         }
         endpoint = mem_printf("%.*ssys/leases/%s", (int)len, path, call);
         rule_path = config_policy_path(k->all->config, endpoint);
-        return mem_printf("path \"%s\" { capabilities = [\"update\"] }", rule_path);
+        return mem_printf("path \"%s\" { capabilities = [\"update\"] }" VAULT_CONSTRAINT_HINT, rule_path);
 }
 
 static void report_failed_renewal(struct keeper *k, const struct vault_reply *reply, const struct lease *lease)
