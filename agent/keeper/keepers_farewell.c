@@ -118,10 +118,11 @@ void keepers_revoke_rest(struct keepers *all)
                 most += 1 + k->life.replaced_len;
         all->final = mem_resize(all->final, most, sizeof(*all->final));
         for (const struct keeper *k = all->first; k; k = k->next) {
-                if (k->life.has_current)
+                if (k->life.has_current && keeper_owns_lease(k, &k->life.current))
                         add(all, k, k->life.current.id, k->life.current.claim.token);
                 for (size_t i = 0; i < k->life.replaced_len; i++)
-                        add(all, k, k->life.replaced[i].id, k->life.replaced[i].claim.token);
+                        if (keeper_owns_lease(k, &k->life.replaced[i]))
+                                add(all, k, k->life.replaced[i].id, k->life.replaced[i].claim.token);
         }
         for (size_t i = 0; i < all->final_len; i++) /* Time is short, so the keepers' leases go first. */
                 revoke(&all->final[(others + i) % all->final_len]);

@@ -91,6 +91,7 @@ struct world {
         unsigned refused_headers;   /* Requests that were refused because of X-Vault-Inconsistent. */
         const char *other_role_id;  /* A second role that accepts the same secret-id; may be NULL. */
         bool has_cache;             /* See world_use_cache(). */
+        unsigned forced_token;      /* A Vault Proxy replaces the token of each request with this one; 0: there is none. */
         const char *database_type;  /* The engine that is reported for database/; NULL: "database". */
         struct expiry tls;          /* Vault's TLS certificate, which every response shows; all zero: none. */
         bool verifies_secret_id;    /* The configuration sets verify_secret_id, and tokens name their role, "app". */
@@ -144,6 +145,7 @@ char *world_read(const char *name);                         /* new; NULL: not th
 /* --- world_vault.c --- */
 struct world_path *world_at(const char *path); /* how a path behaves, and how often it was asked */
 unsigned world_add_token(void);                        /* somebody else's login: its number, counted from 1; "tNUMBER" */
+unsigned world_add_lease(unsigned token);              /* Another program's lease, "lease/NUMBER". Returns its number. */
 unsigned world_asked(const char *path);
 bool world_is_in_flight(const char *path, const char *address); /* It knows only the agent's newest connection. */
 bool world_lease_lives(const struct world_lease *l);
