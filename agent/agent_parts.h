@@ -45,6 +45,7 @@ enum agent_phase {
         AGENT_STOPPING_PROGRAM,
         AGENT_DRAINING, /* Responses in flight may contain leases, which must be saved. */
         AGENT_AWAITING_CONSUMERS,
+        AGENT_CHECKING_TOKENS, /* The leases of a token that must be spared are then revoked one by one. */
         AGENT_REVOKING_LEASES,
         AGENT_REVOKING_TOKENS, /* It shares the deadline of the previous phase. */
         AGENT_DONE,

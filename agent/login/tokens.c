@@ -3,6 +3,7 @@
 
 #include "agent/client/vault_link.h"
 #include "agent/login/auth_scan.h"
+#include "agent/login/ownership.h"
 #include "agent/rules/retry.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -28,8 +29,9 @@ struct entry {
         struct entry *next;
         struct token *token;
         enum token_role role;
-        struct link_call *call;   /* The revocation in flight, or NULL. */
+        struct link_call *call;   /* The revocation in flight, or the lookup that precedes it, or NULL. */
         struct loop_timer *timer; /* Only an unexpected token has a retry timer of its own. */
+        bool is_checked;          /* A lookup has allowed the next attempt to revoke it. */
 };
 
 struct tokens {
@@ -37,7 +39,7 @@ struct tokens {
         struct entry *first;    /* Sorted by role. Except among unexpected tokens, the oldest is first. */
         struct backoff backoff; /* Replaced tokens are revoked one at a time, so they share it. */
         uint64_t retry_usec;
-        bool is_ending;
+        bool is_checking, is_ending; /* tokens_check_all() and tokens_revoke_all() have been called. */
 };
 
 static void revoke(void *entry);
@@ -218,7 +220,7 @@ bool tokens_occur_in(const struct tokens *all, const void *bytes, size_t len)
 
 bool tokens_can_revoke(const struct tokens *all, const struct token *t)
 {
-        return !all->ctx.are_from_file && !t->is_batch;
+        return !all->ctx.are_from_file && !t->is_batch && !t->is_spared;
 }
 
 static void retry_later(struct tokens *all, struct entry *e, const struct vault_reply *reply)
@@ -237,6 +239,18 @@ static void retry_later(struct tokens *all, struct entry *e, const struct vault_
         }
 }
 
+/* The token is left to expire. */
+static void abandon(struct tokens *all, struct entry *e)
+{
+        if (e->role == TOKEN_UNEXPECTED) {
+                forget(all, e);
+                return;
+        }
+        set_role(all, e, TOKEN_ABANDONED);
+        enforce_limits(all);
+        backoff_reset(&all->backoff);
+}
+
 /* A 403 is final: either the token is dead, or its policy forbids the revocation. */
 static void on_revoked(const struct vault_reply *reply, void *entry)
 {
@@ -252,24 +266,69 @@ static void on_revoked(const struct vault_reply *reply, void *entry)
                          reply->error, reply->status);
         } else if (reply->outcome != VAULT_OK && reply->outcome != VAULT_FORBIDDEN) {
                 retry_later(all, e, reply);
-        } else if (e->role == TOKEN_UNEXPECTED) {
+        } else if (reply->outcome == VAULT_OK && e->role != TOKEN_UNEXPECTED) {
                 forget(all, e);
-        } else {
-                if (reply->outcome == VAULT_OK)
-                        forget(all, e);
-                else
-                        set_role(all, e, TOKEN_ABANDONED);
-                enforce_limits(all);
                 backoff_reset(&all->backoff);
+        } else {
+                abandon(all, e);
         }
         all->ctx.on_response(all->ctx.arg);
 }
 
+static void look_up(struct entry *e, link_fn fn)
+{
+        struct vault_request request;
+
+        vault_request_read(&request, "auth/token/lookup-self"); /* The reply to VAULT_TOKEN_LOOKUP omits the data. */
+        request.is_about_token = true;
+        e->call = vault_link_send(e->all->ctx.link, LINK_TOKEN, &request, e->token, 0, fn, e);
+}
+
+static void take_lookup(struct entry *e, const struct vault_reply *reply)
+{
+        enum token_owner owner = ownership_of_token(e->token, reply);
+
+        e->call = NULL;
+        e->is_checked = owner == OWNER_AGENT;
+        if (owner != OWNER_OTHER)
+                return;
+        e->token->is_spared = true;
+        log_warn("a Vault token is left to expire: a proxy replaces it with its own token, which a revocation would "
+                 "end; "
+                 "connect to Vault directly, or stop the proxy from forcing its token");
+}
+
+static void on_lookup_before_revocation(const struct vault_reply *reply, void *entry)
+{
+        struct entry *e = entry;
+        struct tokens *all = e->all;
+
+        take_lookup(e, reply);
+        if (!all->is_ending && is_duplicate(all, e)) { /* A login has returned the token again during the lookup. */
+                forget(all, e);
+                all->ctx.on_response(all->ctx.arg);
+        } else if (e->is_checked) {
+                revoke(e);
+        } else if (e->token->is_spared) {
+                if (!all->is_ending || !roles[e->role].is_held)
+                        abandon(all, e);
+                all->ctx.on_response(all->ctx.arg);
+        } else {
+                on_revoked(reply, e); /* The lookup got no answer, which counts as a failed revocation. */
+        }
+}
+
+/* Each attempt has its own lookup, because a retry may take another way to Vault. */
 static void revoke(void *entry)
 {
         struct entry *e = entry;
         struct vault_request request;
 
+        if (!e->is_checked) {
+                look_up(e, on_lookup_before_revocation);
+                return;
+        }
+        e->is_checked = false;
         vault_request_simple(&request, VAULT_TOKEN_REVOKE);
         e->call = vault_link_send(e->all->ctx.link, LINK_TOKEN, &request, e->token, 0, on_revoked, e);
 }
@@ -327,6 +386,22 @@ static bool is_unrevoked(const struct entry *e)
         return roles[e->role].is_held && tokens_can_revoke(e->all, e->token) && is_alive(e);
 }
 
+static void on_lookup_before_stop(const struct vault_reply *reply, void *entry)
+{
+        struct entry *e = entry;
+
+        take_lookup(e, reply);
+        e->all->ctx.on_response(e->all->ctx.arg);
+}
+
+void tokens_check_all(struct tokens *all)
+{
+        all->is_checking = true;
+        for (struct entry *e = all->first; e; e = e->next)
+                if (!e->call && is_unrevoked(e))
+                        look_up(e, on_lookup_before_stop);
+}
+
 void tokens_revoke_all(struct tokens *all)
 {
         all->is_ending = true;
@@ -341,7 +416,8 @@ void tokens_revoke_all(struct tokens *all)
 bool tokens_is_busy(const struct tokens *all)
 {
         for (const struct entry *e = all->first; e; e = e->next)
-                if (e->call && (all->is_ending ? roles[e->role].is_held : e->role == TOKEN_UNEXPECTED))
+                if (e->call &&
+                    (all->is_checking || all->is_ending ? roles[e->role].is_held : e->role == TOKEN_UNEXPECTED))
                         return true;
         return false;
 }

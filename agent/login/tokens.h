@@ -50,6 +50,7 @@ bool tokens_block_login(const struct tokens *all);
 
 /* For the shutdown; see the functions with the same names in auth.h. */
 void tokens_drain(struct tokens *all);
+void tokens_check_all(struct tokens *all);
 void tokens_revoke_all(struct tokens *all);
 bool tokens_is_busy(const struct tokens *all);
 unsigned tokens_unrevoked(const struct tokens *all);

@@ -1,5 +1,5 @@
 /*
- * tests/sim/history_checks.h: checks the three rules of LEASES.md, and cleanup, while a history is played.
+ * tests/sim/history_checks.h: checks the three rules of LEASES.md, cleanup and ownership while a history is played.
  * The facts come from the simulated Vault, the model applications and the operator's actions. The agent is asked only for its
  * health and status, which are compared with those facts.
  */
@@ -10,11 +10,12 @@
 
 struct app;
 
-enum rule { EVIDENCE, RECOVERY, TRUTH, CLEANUP, RULES };
+enum rule { EVIDENCE, RECOVERY, TRUTH, CLEANUP, OWNERSHIP, RULES };
 
 #define LOG_IN        "auth/approle/login"
 #define LOOK_UP_TOKEN "auth/token/lookup-self"
 #define RENEW_TOKEN   "auth/token/renew-self"
+#define REVOKE_TOKEN  "auth/token/revoke-self"
 #define LOOK_UP_LEASE "sys/leases/lookup"
 #define RENEW_LEASE   "sys/leases/renew"
 #define REVOKE_LEASE  "sys/leases/revoke"
@@ -36,6 +37,7 @@ bool checks_renewal_is_due(unsigned lease); /* It is a current lease, and past t
 /* The events of the history call these. */
 void checks_on_start(void);
 void checks_on_stop(void);
+void checks_on_strangers(void); /* Other programs begin to use Vault. The other rules do not model them, so only ownership is checked. */
 void checks_on_config(void); /* at a start or a reload */
 void checks_on_pause(void);
 void checks_on_rotate(unsigned role);
