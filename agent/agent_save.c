@@ -35,7 +35,7 @@ static void on_lock_change(void *agent)
  */
 static void watch_lock(struct agent *a)
 {
-        cleanup_free char *lock = a->config->state_dir ? mem_printf("%s/lock", a->config->state_dir) : NULL;
+        cleanup_free char *lock = a->config->state_dir ? mem_printf("%s/" STATE_LOCK_FILE, a->config->state_dir) : NULL;
 
         a->saving.watch = file_watch_free(a->saving.watch);
         if (lock)
@@ -47,6 +47,7 @@ static const char *cause_of(int error)
         switch (-error) {
         case EMEDIUMTYPE: return NOT_IN_MEMORY;
         case EWOULDBLOCK: return "another agent is using it; give each agent its own state_dir";
+        case STATE_IS_OPEN: return "other users can write to it; restart the agent, which then uses a subdirectory";
         default: return strerror(-error);
         }
 }

@@ -139,23 +139,27 @@ static bool belongs_to(const struct config *c, json_t *inventory)
 
 /* --- opening --- */
 
-static int open_dir(const char *dir, const char *identity, struct state **ret_state)
+static int refuse_later_format(const char *dir)
 {
         uint64_t format = 0;
         cleanup_free char *later = dir ? state_find_later_format(dir, &format) : NULL;
-        struct stat st;
-        int r;
 
         if (later) {
                 log_error("%s has state format %" PRIu64 ", but leasekeeperd " LEASEKEEPER_VERSION " reads format %d; "
-                          "nothing was changed. Install the later version again, or move %s away to start with a new "
+                          "nothing was changed. Install the later version again, or move the agent's files out of %s "
+                          "to start with a new "
                           "login",
                           later, format, STATE_FORMAT, dir);
                 return -EPROTONOSUPPORT;
         }
-        r = state_open(dir, identity, ret_state);
-        if (r == 0 || !dir)
-                return r;
+        return 0;
+}
+
+/* Return: r. */
+static int log_failure(const char *dir, int r)
+{
+        struct stat st;
+
         if (r == -EWOULDBLOCK)
                 log_error("%s: another leasekeeperd is using this state directory; give this one its own state_dir",
                           dir);
@@ -163,9 +167,37 @@ static int open_dir(const char *dir, const char *identity, struct state **ret_st
                 log_error("%s belongs to user %u; start the agent as that user, change the owner of the directory, or "
                           "set another state_dir",
                           dir, (unsigned)st.st_uid);
+        else if (r == -STATE_IS_OPEN)
+                log_error("%s: other users can write to it, and it holds other files; set state_dir to a directory of "
+                          "the agent's own",
+                          dir);
         else
                 log_error("%s: %s", dir, fs_strerror(r));
         return r;
+}
+
+static int open_dir(const char *dir, const char *identity, struct state **ret_state)
+{
+        int r = refuse_later_format(dir);
+
+        if (r < 0)
+                return r;
+        r = state_open(dir, identity, ret_state);
+        return r < 0 ? log_failure(dir, r) : 0;
+}
+
+static int open_subdirectory(const struct config *c, const char *identity, struct state **ret_state)
+{
+        int r = refuse_later_format(c->outer_state_dir);
+
+        if (r == 0)
+                r = open_dir(c->state_dir, identity, ret_state);
+        if (r < 0)
+                return r;
+        r = state_move_down(*ret_state, c->outer_state_dir);
+        if (r > 0)
+                log_info("moved the state from %s to %s", c->outer_state_dir, c->state_dir);
+        return r < 0 ? log_failure(c->outer_state_dir, r) : 0;
 }
 
 /* Return: 0, with the old state locked in *ret_old if this configuration is to adopt it; -errno, logged. */
@@ -173,7 +205,7 @@ static int claim_old_default(const struct config *c, const char *identity, struc
 {
         cleanup_json json_t *inventory = NULL;
 
-        if (!c->old_state_dir || (c->state_dir && access(c->state_dir, F_OK) == 0))
+        if (!c->old_state_dir || c->outer_state_dir || (c->state_dir && access(c->state_dir, F_OK) == 0))
                 return 0;
         inventory = state_inventory(c->old_state_dir, identity);
         if (!inventory)
@@ -215,7 +247,9 @@ int agent_open_state(struct agent *a)
 
         if (r == 0 && old)
                 r = adopt_old_default(a, identity, old);
-        if (r == 0 && !a->state)
+        if (r == 0 && a->config->outer_state_dir)
+                r = open_subdirectory(a->config, identity, &a->state);
+        else if (r == 0 && !a->state)
                 r = open_dir(a->config->state_dir, identity, &a->state);
         if (r < 0)
                 return r;

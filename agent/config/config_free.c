@@ -77,6 +77,7 @@ struct config *config_free(struct config *c)
         mem_free(c->sinks);
         mem_free(c->closed_reason);
         mem_free(c->state_dir);
+        mem_free(c->outer_state_dir);
         mem_free(c->old_state_dir);
         mem_free(c->process.pid_file);
         mem_free(c->process.log_file);

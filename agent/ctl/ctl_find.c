@@ -11,11 +11,16 @@
 #include "common/mem.h"
 #include "common/sys/unixsock.h"
 
-/* These cover the defaults of agent/config/config_state_dir.c: a system unit, a user's unit, no unit, and an injected sidecar. */
+/*
+ * These cover the defaults of agent/config/config_state_dir.c: a system unit, a user's unit, no unit, and an injected sidecar.
+ * They also cover the agent's subdirectory of a shared state_dir.
+ */
 static const char *const state_dirs[] = {
         "/run/*",
         "/run/*/*",
         "/run/*/*/state-*",
+        "/run/*/*/leasekeeper-state",
+        "/dev/shm/leasekeeper-state",
         "/run/user/*/*/state-*",
         "/dev/shm/leasekeeper-*/state*",
         "/home/vault/.leasekeeper",

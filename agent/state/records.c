@@ -17,7 +17,7 @@
 #define UNSAVED     1  /* A digest that matches no line. */
 
 struct records {
-        char *path;        /* NULL: nothing is saved */
+        char *dir, *path;  /* NULL: nothing is saved */
         json_t *unclaimed; /* key -> line */
         size_t current, obsolete;
         char *marker; /* An empty file, which needs no space. It exists while the journal is incomplete. */
@@ -84,7 +84,7 @@ static int write_lines(struct records *r, json_t *lines)
                 buf_str(&text, json_string_value(line));
         if (text.len > 0)
                 return fs_write_reserved(r->path, text.data, text.len);
-        return unlink(r->path) < 0 && errno != ENOENT ? -errno : 0;
+        return state_dir_remove(r->dir, STATE_JOURNAL_FILE);
 }
 
 /* Overwrite a record's lines in place, which needs no space. A stale record could get somebody else's file removed. */
@@ -158,8 +158,8 @@ bool records_retry(struct records *r)
 
 int records_commit(struct records *r)
 {
-        if (r->error == 0)
-                (void)unlink(r->marker);
+        if (r->error == 0 && r->dir)
+                (void)state_dir_remove(r->dir, STATE_INCOMPLETE_FILE);
         return r->error;
 }
 
@@ -205,7 +205,7 @@ void records_sweep(struct records *r, const char *prefix, void (*fn)(const char 
 
 struct records *records_open(const char *dir)
 {
-        cleanup_json json_t *legacy = json_object(), *paths = json_array();
+        cleanup_json json_t *legacy = json_object(), *names = json_array();
         struct records *r = mem_new(sizeof(*r));
         const char *key;
         bool is_damaged = false;
@@ -214,21 +214,23 @@ struct records *records_open(const char *dir)
 
         if (!dir)
                 return r;
-        r->path = mem_printf("%s/outputs.jsonl", dir);
-        r->marker = mem_printf("%s/outputs.incomplete", dir);
+        r->dir = mem_strdup(dir);
+        r->path = mem_printf("%s/" STATE_JOURNAL_FILE, dir);
+        r->marker = mem_printf("%s/" STATE_INCOMPLETE_FILE, dir);
         r->unclaimed = read_lines(r->path, &is_damaged);
-        r->trust = unlink(r->marker) == 0 ? RECORDS_INCOMPLETE : RECORDS_WHOLE;
+        r->trust = state_dir_owns(dir, STATE_INCOMPLETE_FILE) ? RECORDS_INCOMPLETE : RECORDS_WHOLE;
+        (void)state_dir_remove(dir, STATE_INCOMPLETE_FILE);
         if (is_damaged)
                 r->trust = RECORDS_DAMAGED;
-        records_read_legacy(dir, legacy, paths);
+        records_read_legacy(dir, legacy, names);
         json_object_foreach (legacy, key, item) {
                 cleanup_free char *line = line_of(key, item);
 
                 json_object_set_new(r->unclaimed, key, json_string(line));
         }
         r->error = write_lines(r, r->unclaimed);
-        json_array_foreach (paths, i, item) /* They go even if writing failed: nothing would keep them up to date. */
-                (void)unlink(json_string_value(item));
+        json_array_foreach (names, i, item) /* They go even if writing failed: nothing would keep them up to date. */
+                (void)state_dir_remove(dir, json_string_value(item));
         if (r->error) /* That may have freed some space. */
                 r->error = write_lines(r, r->unclaimed);
         return r;
@@ -237,6 +239,7 @@ struct records *records_open(const char *dir)
 struct records *records_free(struct records *r)
 {
         json_decref(r->unclaimed);
+        mem_free(r->dir);
         mem_free(r->path);
         mem_free(r->marker);
         return mem_free(r);

@@ -35,8 +35,8 @@ void records_sweep(struct records *r, const char *prefix, void (*fn)(const char 
 int records_put(struct records *r, const char *key, json_t *record, uint64_t *digest);
 
 /* --- records_legacy.c --- */
-/* Convert the files of releases 0.1.0 to 0.3.0 into members of `records`, by key. Their paths are added to the array `paths`. */
-void records_read_legacy(const char *dir, json_t *records, json_t *paths);
+/* Convert the files of releases 0.1.0 to 0.3.0 into members of `records`, by key. Their names are added to the array `names`. */
+void records_read_legacy(const char *dir, json_t *records, json_t *names);
 /* Return: new: the text of a journal; NULL if there is none. A journal that cannot be read is renamed to NAME.aside. */
 char *records_read_text(const char *path, bool *is_damaged); /* sets *is_damaged, and never clears it */
 void records_warn_damaged(const char *path);

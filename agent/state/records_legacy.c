@@ -10,7 +10,6 @@
 #include "common/fs/fs.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/secret.h"
 
 #define JOURNAL_MAX ((size_t)256 << 20)
 
@@ -31,32 +30,31 @@ static bool replace_nuls(const char *path, char *text, size_t len)
         return true;
 }
 
+static bool is_own(const char *path)
+{
+        const char *slash = strrchr(path, '/');
+        cleanup_free char *dir = mem_strndup(path, (size_t)(slash - path));
+
+        return state_dir_owns(dir, slash + 1);
+}
+
 char *records_read_text(const char *path, bool *is_damaged)
 {
-        cleanup_free char *aside = mem_printf("%s.aside", path);
+        cleanup_free char *aside = mem_printf("%s" STATE_ASIDE_SUFFIX, path);
         char *text = NULL;
         size_t len;
-        int err = fs_read_whole(path, JOURNAL_MAX, &text, &len);
+        int err = state_dir_is_planted(path) ? -EPERM : fs_read_whole(path, JOURNAL_MAX, &text, &len);
 
         if (err == 0 ? replace_nuls(path, text, len) : err != -ENOENT)
                 *is_damaged = true;
         if (err == 0 || err == -ENOENT)
                 return text;
-        if (rename(path, aside) == 0)
+        if (is_own(path) && rename(path, aside) == 0)
                 log_warn("%s: %s; renamed to %s and ignored; delete the files of removed blocks by hand", path,
                          strerror(-err), aside);
         else
                 records_warn_damaged(path);
         return NULL;
-}
-
-static json_t *read_json(const char *path)
-{
-        cleanup_secret struct secret *text = NULL;
-
-        return secret_read_file(path, STATE_FILE_MAX, &text) < 0
-                       ? NULL
-                       : json_read(secret_bytes(text), secret_len(text), NULL, 0);
 }
 
 static void add(json_t *records, const char *prefix, const char *name, json_t *record)
@@ -123,7 +121,7 @@ static void convert_hooks(const char *dir, const char *name, const json_t *top, 
 static void add_template_leases(const char *dir, const char *name, json_t **snapshot)
 {
         cleanup_free char *key = state_key(name), *path = mem_printf("%s/secret-%s.json", dir, key);
-        cleanup_json json_t *top = read_json(path);
+        cleanup_json json_t *top = state_dir_read_json(path);
         const json_t *content = json_object_get(top, "content"), *replaced = json_object_get(content, "replaced");
         uint64_t version;
 
@@ -153,27 +151,30 @@ static void convert_template(const char *dir, const char *hash, const json_t *to
                 add(records, "template:", destination, json_pack("{s:O*, s:O}", "written", leases, "actions", actions));
 }
 
-static void convert_each(const char *dir, const char *prefix, json_t *records, json_t *paths,
+static void convert_each(const char *dir, const char *prefix, json_t *records, json_t *files,
                          void (*convert)(const char *dir, const char *name, const json_t *top, json_t *records))
 {
         char **names = fs_list_names(dir, prefix, ".json");
 
         for (size_t i = 0; names[i]; i++) {
-                cleanup_free char *name = names[i], *path = mem_printf("%s/%s%s.json", dir, prefix, name);
-                cleanup_json json_t *top = read_json(path);
+                cleanup_free char *name = names[i], *file = mem_printf("%s%s" STATE_SUFFIX, prefix, name);
+                cleanup_free char *path = mem_printf("%s/%s", dir, file);
+                cleanup_json json_t *top = NULL;
 
-                if (!top)
-                        records_warn_damaged(path);
+                if (!state_dir_owns(dir, file))
+                        continue;
+                top = state_dir_read_json(path);
                 convert(dir, name, top, records);
-                json_array_append_new(paths, json_string_nocheck(path));
+                json_array_append_new(files, json_string(file));
         }
         mem_free((void *)names);
 }
 
-void records_read_legacy(const char *dir, json_t *records, json_t *paths)
+static void convert_journal(const char *dir, json_t *records)
 {
         bool is_whole = true, is_damaged = false; /* This journal has no actions, so damage to it makes none pending. */
-        cleanup_free char *path = mem_printf("%s/files.jsonl", dir), *text = records_read_text(path, &is_damaged);
+        cleanup_free char *path = mem_printf("%s/" STATE_LEGACY_JOURNAL, dir),
+                          *text = records_read_text(path, &is_damaged);
         char *rest = NULL;
 
         for (char *line = text ? strtok_r(text, "\n", &rest) : NULL; line; line = strtok_r(NULL, "\n", &rest)) {
@@ -183,8 +184,15 @@ void records_read_legacy(const char *dir, json_t *records, json_t *paths)
         }
         if (!is_whole)
                 records_warn_damaged(path);
-        json_array_append_new(paths, json_string_nocheck(path));
-        convert_each(dir, "files-", records, paths, convert_files);
-        convert_each(dir, "hooks-", records, paths, convert_hooks);
-        convert_each(dir, "owed-", records, paths, convert_template);
+}
+
+void records_read_legacy(const char *dir, json_t *records, json_t *names)
+{
+        if (state_dir_owns(dir, STATE_LEGACY_JOURNAL)) {
+                convert_journal(dir, records);
+                json_array_append_new(names, json_string(STATE_LEGACY_JOURNAL));
+        }
+        convert_each(dir, "files-", records, names, convert_files);
+        convert_each(dir, "hooks-", records, names, convert_hooks);
+        convert_each(dir, "owed-", records, names, convert_template);
 }

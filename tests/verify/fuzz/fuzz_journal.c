@@ -15,12 +15,13 @@
 #define KEY     "file:/added"
 #define UPDATES 70 /* This many obsolete lines cause a compaction, unless the journal has many records. */
 
-static char dir[] = "/dev/shm/lk-journal-XXXXXX", *path;
+static char dir[] = "/dev/shm/lk-journal-XXXXXX", *path, *lock;
 static json_t *swept;
 
 static void stop(void)
 {
         (void)unlink(path);
+        (void)unlink(lock);
         (void)rmdir(dir);
 }
 
@@ -30,6 +31,8 @@ static void start(void)
         log_setup("fuzz", LOG_LEVEL_ERROR, false);
         must(mkdtemp(dir) != NULL);
         path = mem_printf("%s/outputs.jsonl", dir);
+        lock = mem_printf("%s/lock", dir); /* It shows that even a damaged journal is the agent's. */
+        must(fs_append(lock, "", 0) == 0);
         must(atexit(stop) == 0);
 }
 

@@ -130,8 +130,8 @@ static void rule_10_state_is_its_owners_alone(void **state)
 {
         struct state *st;
 
-        assert_int_equal(mkdir(where, 0755), 0);
         umask(0);
+        assert_int_equal(mkdir(where, 0777), 0);
         st = opened("here");
         save(st, "db", 1);
         assert_int_equal(state_save_tokens(st, json_pack("{s:i}", "value", 1)), 0);
