@@ -96,3 +96,53 @@ void render_exposure_check(struct config_reader *r, const struct renders_config 
         if (of_exposed)
                 config_warn_at(r, exposed.first->where, "%s", of_exposed);
 }
+
+static bool is_world_readable(const char *path)
+{
+        struct stat st;
+
+        return stat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size > 0 && (st.st_mode & S_IROTH);
+}
+
+/* Somebody has opened the file again since its last write, or the agent could not close it or its backup. */
+static bool is_still_open(const struct render_config *c)
+{
+        cleanup_free char *backup = c->backup ? mem_printf("%s.bak", c->destination) : NULL;
+
+        return is_world_readable(c->destination) || (backup && is_world_readable(backup));
+}
+
+static void append_tally(json_t *warnings, const struct render_tally *t, const char *warning)
+{
+        cleanup_free char *text = render_tally_text(t, warning);
+
+        if (text)
+                json_array_append_new(warnings, json_string(text));
+}
+
+void render_exposure_warn(const struct renders *all, json_t *warnings)
+{
+        struct render_tally exposed = {0}, still_open = {0}, unnamed = {0};
+        size_t named = 0;
+
+        for (size_t i = 0; i < all->group->len; i++) {
+                const struct render *r = render_at(all, i);
+                const struct render_config *c = r->cfg;
+                const bool is_answered = c->uid != NO_USER || c->gid != NO_GROUP || c->mode != MODE_UNSET;
+
+                if (r->access.is_exposed && is_world_readable(c->destination))
+                        render_tally_add(&exposed, c);
+                else if (r->access.is_private && c->asks_secrets && is_still_open(c))
+                        render_tally_add(&still_open, c);
+                if (!r->access.was_closed || is_answered)
+                        continue;
+                if (++named > NAMED_MAX)
+                        render_tally_add(&unnamed, c);
+                else
+                        append_tally(warnings, &(struct render_tally){c, 1}, RENDER_FILE_CLOSED);
+        }
+        append_tally(warnings, &unnamed, RENDER_FILE_CLOSED "; the log names each file");
+        append_tally(warnings, &exposed, RENDER_FILE_EXPOSED);
+        append_tally(warnings, &still_open,
+                     "every local user can still read the secrets; run chmod o-r on the file, and on any .bak copy");
+}

@@ -19,5 +19,7 @@ char *render_tally_text(const struct render_tally *t, const char *warning); /* N
 
 /* Warns of the files that will stay world-readable. For -check, it also names each file that the next start will treat differently. */
 void render_exposure_check(struct config_reader *r, const struct renders_config *all);
+/* For the status: appends the files that this run has closed, and those that are world-readable now. */
+void render_exposure_warn(const struct renders *all, json_t *warnings);
 
 #endif

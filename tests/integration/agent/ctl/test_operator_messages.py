@@ -108,27 +108,6 @@ def test_cap_is_logged_once_for_each_explicit_grace(scene):
     wait_until("a line for the new value", lambda: caps() == [("db", "20.0")] * 2)
 
 
-def test_warning_lasts_while_a_template_or_its_backup_is_world_readable(scene):
-    def exposures():
-        return [text for text in scene.agent.status()["warnings"] if "every local user" in text]
-
-    file, backup = Path(scene.agent.out, "env"), Path(scene.agent.out, "env.bak")
-    agent = scene.start(f'template {{ destination = "{file}" backup = true contents = "{{{{ (secret `{MINT}`).Data.username }}}}" }}')
-    assert "set perms" in exposures()[0]
-    agent.edit("backup = true", 'backup = true perms = "0600"')
-    assert leasekeeper(scene, "reload")[0] == 0
-    assert file.stat().st_mode & 0o777 == 0o644
-    assert "run chmod" in exposures()[0] and "run chmod" in agent.log()
-    file.chmod(0o640)
-    assert not exposures()
-    file.chmod(0o644)
-    assert leasekeeper(scene, "rotate")[0] == 0
-    wait_until("the new content", lambda: file.stat().st_mode & 0o777 == 0o600)
-    assert ".bak" in exposures()[0]
-    backup.chmod(0o640)
-    assert not exposures()
-
-
 def test_relogin_always_warns_of_an_empty_file_but_the_log_only_once(scene):
     agent = scene.start(secret("app", "kv/notes/dbinfo"))
     file, secret_id = agent.dir / "secret-id", agent.read("secret-id")

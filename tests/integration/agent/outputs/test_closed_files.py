@@ -49,6 +49,9 @@ class Site:
         self.vault.model.kv["kv/app"] = {"p": value, "ca": CERTIFICATE}
         wait_until(f"{value} in each file", lambda: all(path.read_text() == value for path in paths))
 
+    def warned(self, words):
+        return self.named("\n".join(self.agent.status()["warnings"]), words)
+
     def named(self, text, words):
         """Return the names of the files that the lines with these words are about."""
         lines = [line.partition(f"{self.top}/")[2] for line in text.splitlines() if words in line]
@@ -102,14 +105,36 @@ def test_only_secrets_that_every_user_could_read_are_closed(site):
     assert {mode(site.top / name) for name in [*announced, "group"]} == {0o640}
     assert {mode(site.top / name) for name in ("with-motd", "perms", "link/secret", "plain", "ca")} == {0o644}
     assert site.named(site.agent.log(), CLOSED) == announced
+    assert site.warned(CLOSED) == announced and site.warned(EXPOSED) == ["perms"]
     assert CLOSED not in site.agent.check().stdout
 
 
-def test_check_counts_the_files_that_it_does_not_name(site):
+def test_check_and_status_count_the_files_that_only_the_log_names(site):
     for number in range(25):
         site.template(f"out{number}")
-    lines = [line for line in site.agent.check().stdout.splitlines() if CLOSED in line]
-    assert len(lines) == 21 and 'out20" and 4 others' in lines[-1]
+    for warnings in (site.agent.check().stdout.splitlines(), site.agent.start().status()["warnings"]):
+        lines = [line for line in warnings if CLOSED in line]
+        assert len(lines) == 21 and 'out20" and 4 others' in lines[-1]
+    assert len(site.named(site.agent.log(), CLOSED)) == 25
+
+
+def test_status_names_a_closed_file_until_its_template_names_a_reader(site):
+    path = site.template("out")
+    site.agent.start()
+    assert site.warned(CLOSED) == ["out"]
+    site.agent.edit(f'"{path}"', f'"{path}"\n group = "{os.getegid()}"').process.popen.send_signal(signal.SIGHUP)
+    wait_until("the warning to end", lambda: not site.warned(CLOSED))
+
+
+def test_status_warns_while_a_private_file_or_its_backup_is_opened_again(site):
+    backup = site.make("out.bak", 0o600, "earlier")
+    path = site.template("out", 'backup = true\n perms = "0600"')
+    site.agent.start()
+    for opened in (path, backup):
+        opened.chmod(0o644)
+        assert site.warned("run chmod") == ["out"]
+        opened.chmod(0o640)
+        assert not site.warned("every local user")
 
 
 def test_unchanged_file_is_closed_with_its_backup_and_runs_its_command_once(site):
@@ -202,7 +227,7 @@ def test_owner_that_cannot_be_kept_still_reads_after_later_writes(site):
     site.agent.stop()
     site.agent.start()
     site.change("third", path)
-    assert can_read(APP, path) and CLOSED not in site.agent.log()
+    assert can_read(APP, path) and CLOSED not in site.agent.log() and site.warned(EXPOSED) == ["out"]
     site.agent.edit(f'"{path}"', f'"{path}"\n perms = "0600"').process.popen.send_signal(signal.SIGHUP)
     wait_until("perms to close the file", lambda: mode(path) == 0o600)
 
