@@ -49,6 +49,11 @@ static bool reads_other_secrets(const struct render_config *c)
         return is_found;
 }
 
+static bool has_private_perms(const struct render_config *c)
+{
+        return c->mode != MODE_UNSET && !(c->mode & S_IROTH);
+}
+
 /* Return: borrowed: what the next start will do that the operator should know beforehand, or NULL. */
 static const char *change_of(const struct render_file *f, const struct render_forecast *forecast)
 {
@@ -78,7 +83,7 @@ void render_exposure_check(struct config_reader *r, const struct renders_config 
                 if (!c->destination || c->is_variable || c->is_overruled)
                         continue;
                 f.has_secret = c->asks_secrets || (is_check && reads_other_secrets(c));
-                if (!f.has_secret && !is_check)
+                if (!is_check && (!f.has_secret || has_private_perms(c))) /* A start need not examine these files. */
                         continue;
                 forecast = render_file_forecast(&f, NULL, 0);
                 if (forecast.verdict == MODE_EXPOSED)
