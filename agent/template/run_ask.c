@@ -191,12 +191,16 @@ static struct value leaf_of(struct value v)
         return end ? value_text((struct text){begin, (size_t)(end - begin) + strlen(last)}) : v;
 }
 
-static struct value certificate_of(struct run *r, const struct template_reply *reply)
+static struct value certificate_of(struct run *r, const struct template_ask *ask, const struct template_reply *reply)
 {
         struct text json = {reply->data ? reply->data : "{}", reply->data ? reply->data_len : 2};
         struct value data = value_from_json(r, json, true, NULL);
-        struct value chain = member_of(data, "ca_chain");
+        struct value chain = member_of(data, "ca_chain"), certificate = member_of(data, "certificate");
 
+        /* Only the pass fails. A failed request would be repeated, although it may have created something. */
+        if (certificate.type != VALUE_STRING || certificate.text.len == 0)
+                run_refuse(r, -EBADMSG,
+                           mem_printf("%s: the response has no certificate; use secret instead of pkiCert", ask->path));
         if (chain.type == VALUE_LIST)
                 for (size_t i = 0; i < chain.list->len; i++)
                         chain.list->items[i] = pem(r, chain.list->items[i]);
@@ -204,7 +208,7 @@ static struct value certificate_of(struct run *r, const struct template_reply *r
                 chain = nil_list(r, VALUE_LIST);
 
         const struct value_entry members[] = {
-                {TEXT("Cert"), pem(r, leaf_of(member_of(data, "certificate")))},
+                {TEXT("Cert"), pem(r, leaf_of(certificate))},
                 {TEXT("Key"), pem(r, member_of(data, "private_key"))},
                 {TEXT("CA"), pem(r, member_of(data, "issuing_ca"))},
                 {TEXT("CAChain"), texts_of(r, chain)},
@@ -217,7 +221,7 @@ static struct value read_reply(struct run *r, const struct template_ask *ask, co
 {
         switch (ask->kind) {
         case TEMPLATE_LIST: return names_of(r, reply);
-        case TEMPLATE_PKI: return certificate_of(r, reply);
+        case TEMPLATE_PKI: return certificate_of(r, ask, reply);
         default: return secret_of(r, ask, reply);
         }
 }

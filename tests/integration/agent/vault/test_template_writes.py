@@ -1,4 +1,4 @@
-"""A template's write to KV waits for the template's earlier requests, and is sent once."""
+"""When a template's writes are sent, and how often."""
 
 import itertools
 import json
@@ -116,3 +116,12 @@ def test_held_write_waits_out_a_failing_read_while_other_engines_are_asked(scrat
             wait_until("the write", lambda: any(request.method != "GET" for request in vault.requests("kv/app")))
         finally:
             agent.stop()
+
+
+def test_pkicert_without_a_certificate_keeps_the_file_and_is_not_repeated(scratch):
+    with FakeVault(tls=False) as vault:
+        vault.model.ready["ssh/issue/user"] = {"data": {"signed_key": "ssh-ed25519-cert-v01@openssh.com AAAA"}}
+        agent = Agent(scratch, vault.address).configure(template("out", "{{ (pkiCert `ssh/issue/user` `key_type=ec`).Cert }}"))
+        (agent.dir / "out").write_text("a working certificate")
+        assert agent.run("-exit-after-auth") == 1 and "use secret instead of pkiCert" in agent.log()
+        assert (agent.read("out"), len(vault.requests("ssh/issue/user"))) == ("a working certificate", 1)
