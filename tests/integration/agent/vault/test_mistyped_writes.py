@@ -81,7 +81,7 @@ def test_template_changes_a_role_only_with_a_rule_written_by_hand(site):
     role = make_pki(site, "ca") + "/roles/made"
     site.configure(template(site, f'secret "{role}" "allowed_domains=example.org"'))
     printed = site.printed_policy()
-    site.start(printed + f'path "{role}" {{ capabilities = ["read"] }}\n' + 'path "sys/capabilities-self" { capabilities = ["update"] }')
+    site.start(printed + f'path "{role}" {{ capabilities = ["read"] }}')
     site.agent.wait_log("write its rule by hand")
     assert "policy needs" not in site.agent.log()
     site.stop()
