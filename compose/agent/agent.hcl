@@ -10,8 +10,6 @@ auto_auth {
     config {
       role_id_file_path   = "/run/credentials/role-id"
       secret_id_file_path = "/run/credentials/secret-id"
-      # Keep the file, so that the agent can log in after a reboot.
-      remove_secret_id_file_after_reading = false
     }
   }
 }

@@ -286,7 +286,6 @@ auto_auth {{
     config {{
       role_id_file_path   = "/etc/leasekeeper/role-id"
       secret_id_file_path = "/run/credentials/leasekeeperd.service/secret-id"
-      remove_secret_id_file_after_reading = false
     }}
   }}
 }}
