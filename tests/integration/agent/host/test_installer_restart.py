@@ -54,6 +54,21 @@ def test_agent_whose_check_fails_keeps_running(scratch, tmp_path):
     assert (tmp_path / "restarted").read_text().startswith("bad.service good.service")
 
 
+def test_agent_that_would_close_a_file_keeps_running(scratch, tmp_path):
+    with tempfile.TemporaryDirectory(dir=scratch.top) as directory:
+        os.chmod(directory, 0o755)
+        output = Path(directory, "out")
+        output.write_text("a secret")
+        output.chmod(0o644)
+        agent = Agent.as_vault(scratch, "http://127.0.0.1:1").configure(TEMPLATE.replace("@/out", str(output)))
+        (tmp_path / "a.service").write_text(f"{agent.link} agent -config {agent.config_file}")
+        messages = upgrade(tmp_path, os.getpid())
+        assert not (tmp_path / "restarted").exists(), messages
+        assert str(output) in messages and "other users lose access" in messages and "a.service keeps running" in messages
+        agent.edit("destination", 'perms = "0640" destination')
+        assert upgrade(tmp_path, os.getpid()) == "" and (tmp_path / "restarted").exists()
+
+
 def test_check_sees_the_variables_of_the_running_agent(scratch, tmp_path):
     agent = Agent.as_vault(scratch, "set by the unit").configure(TEMPLATE)
     (tmp_path / "a.service").write_text(f"{agent.link} agent -config {agent.config_file}")
