@@ -199,8 +199,7 @@ static struct value certificate_of(struct run *r, const struct template_ask *ask
 
         /* Only the pass fails. A failed request would be repeated, although it may have created something. */
         if (certificate.type != VALUE_STRING || certificate.text.len == 0)
-                run_refuse(r, -EBADMSG,
-                           mem_printf("%s: the response has no certificate; use secret instead of pkiCert", ask->path));
+                run_fail(r, "%s: the response has no certificate; use secret instead of pkiCert", ask->path);
         if (chain.type == VALUE_LIST)
                 for (size_t i = 0; i < chain.list->len; i++)
                         chain.list->items[i] = pem(r, chain.list->items[i]);
