@@ -54,13 +54,15 @@ static int check(const struct command_line *cl)
         bool syntax_only = cl->command == COMMAND_CHECK_SYNTAX;
         struct config_findings findings = {0};
         struct config *config =
-                config_load(cl->paths, cl->paths_len, syntax_only ? CONFIG_SYNTAX : CONFIG_FULL, &findings);
+                config_load_for_start(cl->paths, cl->paths_len, syntax_only ? CONFIG_SYNTAX : CONFIG_FULL, &findings);
         cleanup_free char *summary = NULL;
-        int code = config && (syntax_only || render_check_limits(config, &findings)) ? 0 : 1;
+        bool can_preview = config && (!config->closed_reason || config->lacks_output) &&
+                           (syntax_only || render_check_limits(config, &findings));
+        int code = can_preview && !config->closed_reason ? 0 : 1;
 
         print_findings(&findings);
         summary = config_findings_summary(&findings);
-        if (code == 0 && cl->command == COMMAND_CHECK_LIVE)
+        if (can_preview && cl->command == COMMAND_CHECK_LIVE)
                 code = check_live(config, &findings, cl->check_token_file);
         else
                 puts(summary);

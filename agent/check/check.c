@@ -152,6 +152,8 @@ static void check_changes(struct check *c, const struct config_findings *finding
 {
         const struct listeners *listeners = config_part(c->config, &listener_part);
 
+        if (c->config->closed_reason)
+                check_note(check_row_new(&c->report, "configuration"), CHECK_FAILS, "%s", c->config->closed_reason);
         for (size_t i = 0; i < findings->changes_len; i++)
                 check_note(check_row_new(&c->report, "%s", findings->changes[i].subject), CHECK_DIFFERS, "%s",
                            findings->changes[i].effect);

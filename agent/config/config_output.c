@@ -235,6 +235,9 @@ static void read_output(struct config_reader *r, const char *label, const struct
                 check_memory(r, body, title, &o);
                 config_check_owner(r, o.where, o.path, o.uid, o.gid, o.in_place);
         }
+        if (config_overwrites(o.path, false, o.password_file))
+                config_error(r, body, "%s would overwrite its password_file; give each a path of its own", title);
+        config_check_own_file(r, o.where, o.path, false);
         config_claim(r, is_directory ? CLAIM_FOLDER : CLAIM_FILE, o.path, word, o.where);
         s->outputs = mem_resize(s->outputs, s->outputs_len + 1, sizeof(*s->outputs));
         s->outputs[s->outputs_len++] = o;

@@ -1,9 +1,11 @@
 /* agent/config/config_path.c: paths: how they may be written, and which of them the agent takes for itself. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "agent/config/config_read.h"
+#include "common/fs/fs.h"
 #include "common/mem.h"
 
 #define PATH_LEN_MAX 4000 /* below PATH_MAX: temporary names stand beside the file */
@@ -119,6 +121,30 @@ void config_note_output(struct config_reader *r, const char *path)
 {
         r->outputs = mem_resize(r->outputs, r->outputs_len + 1, sizeof(*r->outputs));
         r->outputs[r->outputs_len++] = mem_strdup(path);
+}
+
+bool config_overwrites(const char *output, bool follows, const char *input)
+{
+        struct stat to, from;
+
+        if (!output || !input)
+                return false;
+        if (strcmp(output, input) == 0)
+                return !fs_is_device(output);
+        if ((follows ? stat(output, &to) : lstat(output, &to)) < 0 || !S_ISREG(to.st_mode))
+                return false;
+        return stat(input, &from) == 0 && to.st_dev == from.st_dev && to.st_ino == from.st_ino;
+}
+
+/* Another file of the configuration may well be rendered from Vault. */
+void config_check_own_file(struct config_reader *r, const char *where, const char *output, bool follows)
+{
+        cleanup_free char *file = mem_strndup(where, (size_t)(strrchr(where, ':') - where));
+
+        if (!r->config->process.exit_after_auth && config_overwrites(output, follows, file))
+                config_error_at(r, where,
+                                "the output \"%.200s\" would overwrite this configuration file; write to another path",
+                                output);
 }
 
 void config_check_claims(struct config_reader *r)

@@ -433,13 +433,14 @@ def test_sinks_without_a_reader_get_no_row(site):
 
 
 @pytest.mark.parametrize("block", ["pki_external_ca", "tpm_cert", "PKI_External_CA"])
-def test_certificate_that_only_vault_agent_renews_is_a_difference(site, block):
+def test_certificate_that_only_vault_agent_renews_fails_the_check(site, block):
     text, advice = template("same", KV) + f'{block} "shop" {{ role = "shop" }}', "nothing renews its certificate"
     refused = site.agent(text).check()
     assert refused.returncode == 1 and advice in refused.stdout
     agent = site.agent(text, mode="agent")
     cases.write(agent.dir / "same", VALUE)
-    assert check(agent, 3)[block].startswith(f"differs: {advice}")
-    assert "harmless" not in check(agent.edit(block, "harmless"), 0)
+    rows = check(agent, 1)
+    assert advice in rows["configuration"] and sum(row.startswith("identical") for row in rows.values()) == 1
+    assert "configuration" not in check(agent.edit(block, "harmless"), 0)
     assert advice in agent.edit("harmless", block).start().log()
     assert agent.stop() == 0

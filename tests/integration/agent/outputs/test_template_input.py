@@ -287,10 +287,9 @@ def test_a_refused_configuration_names_the_cause_and_the_column(agent, text, lin
 def test_a_wide_encoding_is_named(agent, encoding):
     name = encoding[:6].upper()
     assert_refused(agent.check_config(agent.head.encode(encoding)), f"encoded as {name}")
-    source = 'user={{ env "USER" }}\n'.encode(encoding)
-    result = agent.render(source)
-    assert result.code == 0 and f"template is encoded as {name}, so it is copied without being rendered" in result.log, result.log
-    assert agent.output.read_bytes() == source
+    result = agent.render('user={{ env "USER" }}\n'.encode(encoding))
+    assert result.code == 2 and f"template is encoded as {name}; save it as UTF-8" in result.log, result.log
+    assert not agent.output.exists()
 
 
 def test_a_latin_1_byte_is_located(agent):
