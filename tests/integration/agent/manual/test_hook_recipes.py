@@ -45,14 +45,12 @@ def test_hook_of_a_password_applies_it_to_the_keystore(scene, agent):
     wait_until("the new password", lambda: keystore_opens(agent, "second-one"))
 
 
-def test_staged_password_applies_only_to_the_next_certificate(scene, agent):
+def test_password_from_vault_applies_at_once_without_the_certificates_hook(scene, agent):
     agent.configure(LISTENER + PASSWORD.format('exec = ["true"]') + KEYSTORE).start()
     wait_until("the certificate's hook", lambda: agent.read("used") == "first-one")
     scene.model.kv["kv/app"] = {"p": "second-one"}
-    wait_until("the staged password", lambda: agent.read("password") == "second-one")
-    reads = scene.count("kv/app")
-    wait_until("three more refreshes", lambda: scene.count("kv/app") >= reads + 3)
-    assert keystore_opens(agent, "first-one")
+    wait_until("the new password", lambda: keystore_opens(agent, "second-one"))
+    assert agent.read("used") == "first-one"
     assert agent.ask("POST", "rotate/tls").status == 202
     wait_until("the certificate's hook", lambda: agent.read("used") == "second-one")
     assert keystore_opens(agent, "second-one")
