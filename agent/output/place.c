@@ -287,7 +287,7 @@ static bool is_named(const char *name, void *expected)
 
 static void sweep(const char *folder, bool (*is_own)(const char *name, void *arg), void *arg)
 {
-        if (fs_sweep_own(folder, is_own, arg) < 0)
+        if (fs_sweep(folder, is_own, arg) < 0)
                 log_warn("%s: temporary files left by a previous run cannot be removed", folder);
 }
 

@@ -136,6 +136,16 @@ void fs_place_close(struct fs_place *place)
         place->folder_fd = -1;
 }
 
+int fs_origin(const char *path)
+{
+        __attribute__((cleanup(fs_place_close))) struct fs_place place = FS_PLACE_NONE;
+        int r = fs_place_open(path, &place);
+
+        if (r < 0)
+                return r == -ENOENT ? FS_ORIGIN_NONE : r;
+        return fs_place_origin(&place, NULL);
+}
+
 int fs_place_check_memory(struct fs_place *place)
 {
         struct statfs fs;
@@ -437,7 +447,7 @@ int fs_append(const char *path, const void *bytes, size_t len)
         return r;
 }
 
-int fs_sweep_own(const char *folder, bool (*is_own)(const char *name, void *arg), void *arg)
+int fs_sweep(const char *folder, bool (*is_own)(const char *name, void *arg), void *arg)
 {
         DIR *dir = fs_open_directory(folder);
         struct dirent *entry;
@@ -449,19 +459,14 @@ int fs_sweep_own(const char *folder, bool (*is_own)(const char *name, void *arg)
                 cleanup_free char *name = fs_name_of_temporary(entry->d_name);
                 struct stat st;
 
-                if (!name || (is_own && !is_own(name, arg)) ||
-                    fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(st.st_mode))
+                if (!name || !is_own(name, arg) || fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 ||
+                    !S_ISREG(st.st_mode))
                         continue;
                 if (unlinkat(dirfd(dir), entry->d_name, 0) < 0 && errno != ENOENT)
                         r = -errno;
         }
         closedir(dir);
         return r;
-}
-
-int fs_sweep(const char *folder)
-{
-        return fs_sweep_own(folder, NULL, NULL);
 }
 
 char **fs_list_names(const char *folder, const char *prefix, const char *suffix)

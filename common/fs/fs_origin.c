@@ -90,13 +90,3 @@ int fs_place_origin(const struct fs_place *place, char ret_set[NAME_MAX + 1])
                 return FS_ORIGIN_FOREIGN;
         return FS_ORIGIN_PROTECTED;
 }
-
-int fs_origin(const char *path)
-{
-        __attribute__((cleanup(fs_place_close))) struct fs_place place = FS_PLACE_NONE;
-        int r = fs_place_open(path, &place);
-
-        if (r < 0)
-                return r == -ENOENT ? FS_ORIGIN_NONE : r;
-        return fs_place_origin(&place, NULL);
-}

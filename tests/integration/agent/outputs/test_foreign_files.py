@@ -72,7 +72,8 @@ def test_sink_and_backup_do_not_replace_a_fifo(agent):
     for name in ("sink", "out.bak"):
         os.mkfifo(agent.dir / name)
     (agent.dir / "out").write_text("old")
-    agent.configure(LISTENER.format() + "api_proxy { use_auto_auth_token = true }\n" + TEMPLATE.format("@/out", "new", "backup = true"))
+    proxy = LISTENER.format() + "api_proxy { use_auto_auth_token = true }\n"
+    agent.configure(proxy + TEMPLATE.format("@/out", "new", "backup = true"))
     agent.edit("auto_auth {", 'auto_auth {\n sink "file" { config { path = "@/sink" } }').launch()
     agent.wait_log("/sink failed: it is a socket")
     agent.wait_log("/out.bak failed: it is a socket")

@@ -167,6 +167,13 @@ static void symlink_is_replaced_not_followed(void **state)
 }
 
 /* Its owner could lead a file of root's over any other of that name. */
+static bool is_any(const char *name, void *arg)
+{
+        (void)name;
+        (void)arg;
+        return true;
+}
+
 static void link_of_somebody_else_leads_nowhere(void **state)
 {
         if (geteuid() != 0)
@@ -182,7 +189,7 @@ static void link_of_somebody_else_leads_nowhere(void **state)
         assert_int_equal(fs_write_whole(file, "mine", 4, &private_owner), 0); /* Its owner cannot replace it yet. */
         assert_int_equal(chown(folder, 65534, 65534), 0);
         assert_int_equal(fs_write_whole(file, "other", 5, &private_owner), -ELOOP);
-        assert_int_equal(fs_sweep(link), -ELOOP);
+        assert_int_equal(fs_sweep(link, is_any, NULL), -ELOOP);
         assert_content(file, "mine", 0400);
         assert_int_equal(entries(there), 1);
 }
@@ -247,10 +254,10 @@ static void leftovers_are_swept(void **state)
         assert_int_equal(fs_write_whole(left, "x", 1, &private_owner), 0);
         assert_int_equal(fs_write_whole(other, "x", 1, &private_owner), 0);
         assert_int_equal(mkdir(dir, 0700), 0);
-        assert_int_equal(fs_sweep(folder), 0);
+        assert_int_equal(fs_sweep(folder, is_any, NULL), 0);
         assert_int_equal(access(left, F_OK), -1);
         assert_int_equal(entries(folder), 3);
-        assert_int_equal(fs_sweep("/nonexistent/folder"), 0);
+        assert_int_equal(fs_sweep("/nonexistent/folder", is_any, NULL), 0);
 }
 
 static void memory_is_told_from_disk(void **state)
