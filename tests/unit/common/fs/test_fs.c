@@ -166,7 +166,6 @@ static void symlink_is_replaced_not_followed(void **state)
         assert_content(path, "mine", 0400);
 }
 
-/* Its owner could lead a file of root's over any other of that name. */
 static bool is_any(const char *name, void *arg)
 {
         (void)name;
@@ -174,6 +173,7 @@ static bool is_any(const char *name, void *arg)
         return true;
 }
 
+/* Its owner could lead a file of root's over any other of that name. */
 static void link_of_somebody_else_leads_nowhere(void **state)
 {
         if (geteuid() != 0)
