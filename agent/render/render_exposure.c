@@ -1,14 +1,10 @@
 /* agent/render/render_exposure.c: the warnings about who can read the files of templates. */
 #include "agent/render/render_exposure.h"
 
-#include <string.h>
-
 #include "agent/config/config_flags.h"
 #include "agent/config/config_read.h"
 #include "agent/render/render.h"
 #include "agent/render/render_file.h"
-#include "agent/render/render_mode_facts.h"
-#include "agent/template/template.h"
 #include "common/mem.h"
 
 #define NAMED_MAX 20
@@ -24,29 +20,6 @@ char *render_tally_text(const struct render_tally *t, const char *warning)
         cleanup_free char *others = t->len > 1 ? mem_printf(" and %zu others", t->len - 1) : mem_strdup("");
 
         return t->len > 0 ? mem_printf("template: \"%.200s\"%s: %s", t->first->destination, others, warning) : NULL;
-}
-
-/* Does the template list a path in Vault, or include a private file whose path is a literal? */
-static bool reads_other_secrets(const struct render_config *c)
-{
-        struct template_findings findings = {0};
-        struct template *t = c->text ? render_parse(c, &findings) : NULL;
-        size_t len = 0;
-        const struct template_call *calls = t ? template_calls(t, &len) : NULL;
-        bool is_found = false;
-
-        for (size_t i = 0; i < len && !is_found; i++) {
-                const char *path = calls[i].literals[0];
-                struct stat st;
-
-                if (strcmp(calls[i].function, "file") == 0)
-                        is_found = path && stat(path, &st) == 0 && render_mode_is_private(path, &st);
-                else
-                        is_found = strcmp(calls[i].function, "secrets") == 0;
-        }
-        template_findings_done(&findings);
-        template_free(t);
-        return is_found;
 }
 
 static bool has_private_perms(const struct render_config *c)
@@ -82,7 +55,7 @@ void render_exposure_check(struct config_reader *r, const struct renders_config 
 
                 if (!c->destination || c->is_variable || c->is_overruled)
                         continue;
-                f.has_secret = c->asks_secrets || (is_check && reads_other_secrets(c));
+                f.has_secret = c->may_hold_secret;
                 if (!is_check && (!f.has_secret || has_private_perms(c))) /* A start need not examine these files. */
                         continue;
                 forecast = render_file_forecast(&f, NULL, 0);
@@ -137,7 +110,7 @@ void render_exposure_warn(const struct renders *all, json_t *warnings)
 
                 if (r->access.is_exposed && is_world_readable(c->destination))
                         render_tally_add(&exposed, c);
-                else if (r->access.is_private && c->asks_secrets && is_still_open(c))
+                else if (r->access.is_private && c->may_hold_secret && is_still_open(c))
                         render_tally_add(&still_open, c);
                 if (!r->access.was_closed || is_answered)
                         continue;

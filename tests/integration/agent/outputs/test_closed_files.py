@@ -85,9 +85,9 @@ def require(*command):
 def test_only_secrets_that_every_user_could_read_are_closed(site):
     site.make("private", 0o750)
     (site.top / "link").symlink_to(site.make("private/below", 0o755))
-    inputs = {"key": site.make("key", 0o600, "x"), "hidden": site.make("private/key", 0o644, "x"), "motd": site.make("motd", 0o644, "x")}
-    for name, path in inputs.items():
-        site.template(f"with-{name}", text=f"{{{{ file `{path}` }}}}")
+    for name, bits in {"key": 0o600, "private/hidden": 0o644, "motd": 0o644}.items():
+        path = site.make(name, bits, "x")
+        site.template(f"with-{path.name}", text=f"{{{{ file `{path}` }}}}")
     site.template("secret")
     site.template("new/secret")
     site.template("group", f'group = "{os.getegid()}"')
