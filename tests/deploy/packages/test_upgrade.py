@@ -55,7 +55,8 @@ class Outputs:
 
     def _template(self, name, path, field, action):
         contents = f'{{{{ with secret \\"{path}\\" }}}}{{{{ .Data.{field} }}}}{{{{ end }}}}'
-        return f'template {{\n destination = "{self._directory}/{name}.out"\n contents = "{contents}"\n {action}\n}}\n'
+        keys = f'perms = "0600"\n {action}'  # Without perms, an upgrade from 1.x closes the file and runs its action.
+        return f'template {{\n destination = "{self._directory}/{name}.out"\n contents = "{contents}"\n {keys}\n}}\n'
 
     def add_to(self, config):
         for block, name in (('secret "db" {', "db"), ('certificate "tls" {', "tls")):

@@ -128,6 +128,7 @@ def test_readme_previews_a_switch_on_an_existing_vault(reader):
     (reader.home / ".vault-token").write_text(reader.env.pop("VAULT_TOKEN"))
     assert reader.run("vault secrets enable -path=secret kv && vault kv put secret/app password=hunter2").returncode == 0
     (reader.home / "app.conf").write_text("hunter2")
+    (reader.home / "app.conf").chmod(0o640)  # A world-readable file would differ, because the agent closes it.
     (reader.home / "vault-agent.hcl").write_text("""
         auto_auth {
           method "token_file" { config { token_file_path = ".vault-token" } }
