@@ -48,6 +48,8 @@ void keeper_on_lease_check(struct keeper *k, const struct vault_reply *reply, bo
         enum trust_check check = trust_next(keeper_trust(k));
         enum trust_verdict verdict = keeper_verify_classify(reply, keeper_is_token_current(k));
 
+        if (k->origin == ORIGIN_PROXY && k->all->ctx.on_shared_lease_check)
+                k->all->ctx.on_shared_lease_check(k->name, k->all->ctx.agent);
         if ((check != BY_RENEWAL && check != BY_LOOKUP) || k->life.current.gone ||
             (check == BY_LOOKUP && k->request.kind == REQUEST_RENEW && verdict != VERDICT_GOOD) ||
             (check == BY_RENEWAL && k->request.kind == REQUEST_LOOK_UP && !was_doubtful))

@@ -37,6 +37,7 @@ void proxy_reconfigure(struct proxy *p, const struct config *config);
 void proxy_save(struct proxy *p);
 void proxy_on_token(struct proxy *p, bool is_new_identity);
 void proxy_on_gate(struct proxy *p); /* The circuit breaker has changed, or a token has died. */
+void proxy_on_lease_check(struct proxy *p, const char *name); /* Vault has responded about that shared lease. */
 bool proxy_is_ready(const struct proxy *p); /* false while the proxy is the only output and there is no token */
 void proxy_troubles(const struct proxy *p, struct health *h);
 

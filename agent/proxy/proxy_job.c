@@ -47,6 +47,7 @@ enum job_phase {
         PHASE_QUEUED,    /* A token and a connection for `message`. */
         PHASE_SENT,      /* Vault's response to `message`. */
         PHASE_PAUSED,    /* `retry_timer`, after which `message` is queued again. */
+        PHASE_CHECKING,  /* The lookup of its shared lease. `check_timer` ends the wait. */
         PHASE_HELD,      /* `invalidation`, which reads the agent's copies again. Vault's response is in `body`. */
 };
 
@@ -82,6 +83,7 @@ struct proxy_job { /* It copies what it needs of the configuration, which a relo
 
         uint64_t began_usec;
         struct loop_timer *retry_timer; /* NULL before the first retry. */
+        struct loop_timer *check_timer; /* NULL unless it has waited for a lookup. */
         struct proxy_message message;
         char *lookup, *correlation_header;
         void (*reply)(const struct proxy_reply *reply, void *arg); /* NULL: the caller has gone */
@@ -103,6 +105,7 @@ static void set_phase(struct proxy_job *job, enum job_phase phase)
                         proxy_queue_cancel(&job->message);
                 break;
         case PHASE_PAUSED: loop_timer_cancel(job->retry_timer); break;
+        case PHASE_CHECKING: loop_timer_cancel(job->check_timer); break;
         case PHASE_RUNNING:
         case PHASE_HELD: break;
         }
@@ -142,6 +145,7 @@ static void job_free(struct proxy_job *job)
         TAILQ_REMOVE(&p->jobs, job, link);
         set_phase(job, PHASE_RUNNING);
         loop_timer_free(job->retry_timer);
+        loop_timer_free(job->check_timer);
         keepers_invalidation_free(job->invalidation);
         proxy_request_done(&job->request);
         secret_free(job->body);
@@ -375,6 +379,17 @@ void proxy_jobs_resume(struct proxy *p)
         TAILQ_FOREACH (job, &p->jobs, link)
                 if (job->phase == PHASE_PAUSED)
                         loop_timer_in(job->retry_timer, 0);
+                else if (job->phase == PHASE_CHECKING)
+                        loop_timer_in(job->check_timer, 0);
+}
+
+void proxy_on_lease_check(struct proxy *p, const char *name)
+{
+        struct proxy_job *job;
+
+        TAILQ_FOREACH (job, &p->jobs, link)
+                if (job->phase == PHASE_CHECKING && strcmp(job->name, name) == 0)
+                        loop_timer_in(job->check_timer, 0);
 }
 
 /* --- Vault's response --- */
@@ -853,6 +868,42 @@ static void list_mounts(struct proxy_job *job, const struct proxy_call *call)
                 enqueue(job, "GET", PROXY_MOUNT_LIST_TARGET, true, on_mount_list);
 }
 
+static void on_checked(void *arg);
+
+/* A program whose lease was revoked reads again, and must not get the same one. Return: true if the job waits for a lookup. */
+static bool await_lookup(struct proxy_job *job)
+{
+        struct proxy *p = job->proxy;
+        bool is_fresh, can_ask = vault_link_is_open(p->ctx.link) && auth_token(p->ctx.auth) && !p->wake;
+        struct proxy_lease *lease = job->name && can_ask ? proxy_leases_offer(p->leases, job->name, &is_fresh) : NULL;
+        uint64_t deadline_usec = lease ? proxy_lease_check_for_read(lease) : 0;
+
+        if (deadline_usec == 0)
+                return false;
+        if (!job->check_timer)
+                job->check_timer = loop_timer_new(p->ctx.loop, on_checked, job);
+        set_phase(job, PHASE_CHECKING);
+        loop_timer_at(job->check_timer, deadline_usec);
+        return true;
+}
+
+static void serve_granted(struct proxy_job *job, const struct config_proxy *block)
+{
+        if (serve_cached(job, false) || await_lookup(job) || serve_shared(job, false))
+                return;
+        if (admit(job, block))
+                find_mount(job);
+}
+
+/* A reload that removes the rule ends the job, so there still is a block. */
+static void on_checked(void *arg)
+{
+        struct proxy_job *job = arg;
+
+        set_phase(job, PHASE_RUNNING);
+        serve_granted(job, block_for(job, identity_view(job->caller)));
+}
+
 void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_request *request)
 {
         bool is_mount = request->operation == PROXY_READ && strncmp(request->path + request->namespace_len,
@@ -875,8 +926,8 @@ void proxy_serve(struct proxy *p, const struct proxy_call *call, struct proxy_re
                                                      (unsigned)job->uid, proxy_operation_text(job->request.operation));
 
                 fail(job, 403, 0, text);
-        } else if (!serve_cached(job, false) && !serve_shared(job, false) && admit(job, block)) {
-                find_mount(job);
+        } else {
+                serve_granted(job, block);
         }
 }
 

@@ -28,6 +28,8 @@
 #define USER_RESERVE 256        /* A user can have this many leases, however many the others have. */
 #define SHARED_PART  10         /* One in this many of max_leases can be shared. */
 
+#define LOOKUP_WAIT_USEC (2 * USEC_PER_SEC) /* If Vault takes longer, reads get the lease without its confirmation. */
+
 /* Leases are saved and checked for expiry by page, so the cost of a change does not grow with their number. */
 struct page {
         struct proxy_leases *all;
@@ -49,6 +51,8 @@ struct proxy_lease {
         struct proxy_callers callers;
         uint64_t readers;
         bool is_counted; /* false: its readers are unknown, so it is held until it expires */
+        struct proxy_lookups lookups;
+        uint64_t lookup_deadline_usec; /* CLOCK_BOOTTIME: reads wait until then for the last of those lookups. */
 
         struct token_claim claim; /* Of a caller's lease; empty if its token is no longer known. */
         uint64_t end_usec;
@@ -176,6 +180,15 @@ static struct proxy_lease *add(struct page *page, const struct proxy_holder *hol
         return l;
 }
 
+/* The lease may come from the previous run. */
+static void plan_first_lookup(struct proxy_lease *l)
+{
+        const struct lease *kept = kept_as(l);
+        uint64_t age_usec = kept ? usec_sub(clock_realtime_usec(), kept->issued_wall_usec) : 0;
+
+        l->lookups.next_usec = clock_boottime_usec() + usec_sub(PROXY_LOOKUP_APART_USEC, age_usec);
+}
+
 static void make_shared(struct proxy_lease *l, const char *name, uint64_t version, bool is_offered)
 {
         l->name = mem_strdup(name);
@@ -184,6 +197,7 @@ static void make_shared(struct proxy_lease *l, const char *name, uint64_t versio
         hold(l, true);
         if (!is_offered)
                 return;
+        plan_first_lookup(l);
         name_map_remove(l->all->offered, name); /* The map borrows the name from the lease that it has. */
         name_map_put(l->all->offered, l->name, l);
 }
@@ -586,6 +600,21 @@ void proxy_lease_verify(const struct proxy_lease *l)
 {
         if (l->name && content_of(l))
                 keepers_verify_lease(l->all->ctx->keepers, l->name);
+}
+
+uint64_t proxy_lease_check_for_read(struct proxy_lease *l)
+{
+        uint64_t now_usec;
+
+        if (proxy_lookup_begins(&l->lookups, clock_boottime_usec())) {
+                l->lookup_deadline_usec = clock_boottime_usec() + LOOKUP_WAIT_USEC;
+                proxy_lease_verify(l);
+        }
+        /* The keeper's lookup stays due until it has a result. It is never due if the policy forbids lookups. */
+        now_usec = clock_boottime_usec();
+        if (kept_as(l)->verify_usec > now_usec || l->lookup_deadline_usec <= now_usec)
+                l->lookup_deadline_usec = 0;
+        return l->lookup_deadline_usec;
 }
 
 void proxy_lease_renewed(struct proxy_lease *l, uint64_t end_usec)

@@ -54,6 +54,8 @@ void proxy_lease_settle(struct proxy_lease *l); /* releases a shared lease that 
 /* A reader has revoked a shared lease, or Vault has revoked another one at its caller's request. */
 void proxy_lease_revoked(struct proxy_lease *l);
 void proxy_lease_verify(const struct proxy_lease *l); /* Looks up a shared lease at Vault, at most once a second. */
+/* Starts a lookup of an offered lease if one is due. Return: CLOCK_BOOTTIME: until when a read waits for the response; 0 if it does not. */
+uint64_t proxy_lease_check_for_read(struct proxy_lease *l);
 void proxy_lease_renewed(struct proxy_lease *l, uint64_t end_usec); /* by its caller */
 struct proxy_lease_view proxy_lease_view(const struct proxy_lease *l);
 bool proxy_lease_is_shared(const struct proxy_lease *l);

@@ -9,6 +9,9 @@
 #include "agent/store/policy.h"
 #include "common/mem.h"
 
+#define LOOKUP_BURST      3
+#define LOOKUP_EVERY_USEC (60 * USEC_PER_SEC) /* A lease that is read all the time costs one lookup in this time. */
+
 const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block, enum proxy_operation operation,
                                                const char *path)
 {
@@ -145,6 +148,19 @@ bool proxy_lease_is_fresh(const struct proxy_lease_facts *lease)
         if (lease->has_current_token)
                 return lease->is_extendable || lease->left_usec > lease->first_usec / 3;
         return usec_min(lease->left_usec, lease->token_left_usec) > lease->first_usec / 3;
+}
+
+bool proxy_lookup_begins(struct proxy_lookups *lookups, uint64_t now_usec)
+{
+        if (now_usec < lookups->next_usec)
+                return false;
+        if (now_usec - lookups->next_usec >= LOOKUP_EVERY_USEC) /* The reads have paused. */
+                lookups->in_a_row = 0;
+        if (lookups->in_a_row < LOOKUP_BURST)
+                lookups->in_a_row++;
+        lookups->next_usec =
+                now_usec + (lookups->in_a_row < LOOKUP_BURST ? PROXY_LOOKUP_APART_USEC : LOOKUP_EVERY_USEC);
+        return true;
 }
 
 uint64_t proxy_rate_wait_usec(uint64_t *due_usec, double rate, uint64_t now_usec)

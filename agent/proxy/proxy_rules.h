@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "agent/proxy/proxy_request.h"
+#include "common/clock.h"
 
 struct config;
 struct config_proxy;
@@ -49,6 +50,16 @@ struct proxy_lease_facts {
 
 /* Is a shared lease good enough for another reader? If not, a new one is issued. */
 bool proxy_lease_is_fresh(const struct proxy_lease_facts *lease);
+
+#define PROXY_LOOKUP_APART_USEC (10 * USEC_PER_SEC) /* Also the age of a lease at its first: a standby may not know a younger one. */
+
+struct proxy_lookups { /* The lookups that reads have started for one shared lease. */
+        uint64_t next_usec; /* CLOCK_BOOTTIME: a read from then on starts another. */
+        unsigned in_a_row;
+};
+
+/* Return: must a read at this time look the lease up? That lookup is then counted. */
+bool proxy_lookup_begins(struct proxy_lookups *lookups, uint64_t now_usec);
 
 /*
  * A rate limit that allows a burst of one second's requests. *due_usec is its state, 0 at first.
