@@ -25,6 +25,8 @@ static bool has_retried_enough(const struct config *c, unsigned tries, uint64_t 
 {
         uint64_t least_usec = 0, pause_usec = PAUSE_USEC;
 
+        if (tries == STORE_TRIES_FUTILE)
+                return true;
         for (unsigned i = 1; c->compat && i < c->vault.tries && least_usec < TRIES_USEC; i++) {
                 least_usec += pause_usec;
                 pause_usec = usec_min(2 * pause_usec, 60 * USEC_PER_SEC);

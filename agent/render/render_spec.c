@@ -23,7 +23,8 @@ struct spec render_spec_of(const struct template_ask *ask)
         bool decode = ask->kind == TEMPLATE_READ || ask->kind == TEMPLATE_PKI;
         struct spec spec = {.path = spec_clean_path(ask->path, decode),
                             .list = ask->kind == TEMPLATE_LIST,
-                            .optional = ask->is_optional};
+                            .optional = ask->is_optional,
+                            .is_pki_cert = ask->kind == TEMPLATE_PKI};
 
         if (ask->kind == TEMPLATE_WRITE || ask->kind == TEMPLATE_PKI)
                 spec.parameters = parameters_of(ask);

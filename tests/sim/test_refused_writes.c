@@ -1,5 +1,6 @@
 /* tests/sim/test_refused_writes.c: a write that would destroy something is never sent, and the refusal ends with its cause. */
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 
@@ -44,6 +45,52 @@ static void spelling_decides_only_while_the_mount_is_hidden(void **state)
         assert_true(world_asked("secret/compute") > 0);
 }
 
+static void configure_template(const char *function)
+{
+        cleanup_free char *text = mem_printf("on_hup = \"reload\"\ntemplate { destination = \"%s/out\"\n"
+                                             "contents = \"{{ %s \\\"kv/app\\\" \\\"a=b\\\" }}\" }\n",
+                                             world.dir, function);
+
+        world_config(text);
+}
+
+static void refusal_ends_when_a_reload_changes_only_the_function(void **state)
+{
+        (void)state;
+        configure_template("pkiCert");
+        world_start();
+        world_run_for(60);
+        assert_int_equal(world_asked("kv/app"), 0);
+        configure_template("secret");
+        world_signal(SIGHUP);
+        world_run_for(LONGEST_BACKOFF_S);
+        assert_true(world_asked("kv/app") > 0);
+}
+
+static void assert_one_shot_run_fails_at_once(void)
+{
+        world.exit_after_auth = true;
+        world_start();
+        world_run_for(3);
+        assert_false(world.running);
+        assert_int_equal(world.exit_code, 1);
+        assert_int_equal(world_asked("kv/app"), 0);
+}
+
+static void one_shot_run_does_not_retry_a_refused_template(void **state)
+{
+        (void)state;
+        configure_template("pkiCert");
+        assert_one_shot_run_fails_at_once();
+}
+
+static void one_shot_run_does_not_retry_a_refused_block(void **state)
+{
+        (void)state;
+        configure_block("kv/app");
+        assert_one_shot_run_fails_at_once();
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, world_setup, world_teardown)
 
 int main(void)
@@ -51,6 +98,9 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 T(refusal_ends_when_another_engine_replaces_kv),
                 T(spelling_decides_only_while_the_mount_is_hidden),
+                T(refusal_ends_when_a_reload_changes_only_the_function),
+                T(one_shot_run_does_not_retry_a_refused_template),
+                T(one_shot_run_does_not_retry_a_refused_block),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -72,6 +72,22 @@ def test_certificate_block_does_not_overwrite_a_stored_secret(site, operation):
     assert_refused(site, block, "use the path of a PKI mount", path)
 
 
+def test_pki_cert_does_not_empty_a_stored_secret(site):
+    mount = site.mount("certs", "kv-v2")
+    site.put(f"{mount}/data/tls", {"data": STORED})
+    assert_refused(site, template(site, f'pkiCert "{mount}/tls"'), "read it with the function secret", f"{mount}/data/tls")
+
+
+def test_pki_cert_does_not_reset_a_role(site):
+    role = make_pki(site, "ca") + "/roles/web"
+    call = f'pkiCert "{role}" "common_name=www.example.org"'
+    assert_refused(site, template(site, call), "would change Vault's settings", role)
+    site.stop()
+    site.configure(template(site, call.replace("/roles/", "/issue/"), "{{ .Cert }}"))
+    site.start(site.printed_policy())
+    site.expect("out", "BEGIN CERTIFICATE")
+
+
 def test_block_does_not_reset_a_role(site):
     role = make_pki(site, "ca") + "/roles/web"
     assert_refused(site, site.secret("out", role, f"parameters {{ {NAME} }}"), "would change Vault's settings", role)
@@ -97,3 +113,19 @@ def test_spelling_of_a_block_gives_a_warning_and_no_rule(site, path):
     assert checked.returncode == 0 and f'secret "out": path "{path}": ' in checked.stdout
     printed = site.printed_policy()
     assert f'# No rule for "{path}": ' in printed and f'path "{path.split("/")[0]}' not in printed
+
+
+@pytest.mark.parametrize("call", ['pkiCert "kv/data/tls"', 'pkiCert "pki/roles/web" "ttl=1h"', 'secret "kv/app" "version=1"'])
+def test_spelling_of_a_call_gives_a_warning_and_no_rule(site, call):
+    path = call.split('"')[1]
+    site.configure(template(site, call))
+    checked = site.agent.check()
+    assert checked.returncode == 0 and f': "{path}": ' in checked.stdout
+    printed = site.printed_policy()
+    assert f'# No rule for "{path}": ' in printed and f'path "{path.split("/")[0]}' not in printed
+
+
+def test_template_that_stores_a_value_keeps_its_rule(site):
+    site.configure(template(site, 'secret "kv/config" "version=1" "a=b"'))
+    assert "overwrite" not in site.agent.check().stdout
+    assert 'path "kv/data/config" { capabilities = ["create", "update"] }' in site.printed_policy()
