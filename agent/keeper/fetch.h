@@ -35,6 +35,7 @@ struct fetch { /* All zero at first. Only fetch.c writes it. */
         struct ca_bundle *bundle; /* the scan of a trust bundle, which takes one attempt for each request */
         struct list_scan *pages;  /* The pages of a list so far, which also take one attempt each. */
         uint64_t detour_usec;    /* the back-off to return to if a mount recheck or the other meaning of "config" does not help */
+        size_t namespace_len;    /* This much of the path names the child namespace of the next lookup; usually 0. */
         unsigned hidden_epoch;   /* 1 + the epoch of the mounts in which the lookup was denied; 0: never */
         enum fetch_mount mount : 8;
         bool tries_config; /* the next read of MOUNT/config is of the KV engine's settings */
@@ -55,7 +56,7 @@ struct fetch_secret { /* What a fetch needs to know of its secret. All is borrow
 
 enum fetch_step {
         FETCH_WAIT,     /* for another secret's mount lookup; fetch_wake() tells whether it still does */
-        FETCH_LOOK_UP,  /* look up the mount of f->spec->path, then call fetch_on_mount() */
+        FETCH_LOOK_UP,  /* fetch_build_look_up(), then fetch_on_mount() */
         FETCH_MAKE_KEY, /* fetch_make_key() */
         FETCH_REQUEST,  /* fetch_build(), then fetch_on_response() */
 };
@@ -89,6 +90,7 @@ enum fetch_step fetch_begin(struct fetch *f, const struct fetch_secret *s);
 /* Return: true if on_key will be called, and must call fetch_take_key(). Otherwise the key was generated at once. */
 bool fetch_make_key(struct fetch *f, struct keymaker *keymaker, void (*on_key)(struct keypair *key, void *arg), void *arg);
 void fetch_take_key(struct fetch *f, struct keypair *key); /* steals key; NULL: it could not be generated */
+void fetch_build_look_up(const struct fetch *f, struct vault_request *ret);
 struct write_verdict fetch_verdict(const struct fetch_secret *s); /* By what is known of the mount. s->cfg must not be NULL. */
 /* -EACCES and ret_error (new): the request must not be sent. Any other -errno: it cannot be built. */
 int fetch_build(struct fetch *f, const struct fetch_secret *s, struct vault_request *ret, char **ret_error);

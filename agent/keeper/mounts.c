@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "agent/vault/vault_api.h"
 #include "common/clock.h"
 #include "common/mem.h"
 
@@ -100,8 +101,9 @@ void mounts_asked(struct mounts *m, const char *path, bool denied)
 /*
  * Vault names an auth mount of the login's namespace without "auth/". It names a mount of a child namespace from the root
  * namespace: after a login to "admin", the mount of "team/kv/app" is "admin/team/kv/".
+ * Return: new: the mount as path spells it, or NULL if it does not contain path.
  */
-bool mounts_learn(struct mounts *m, const char *path, const char *name, const char *type, unsigned kv_version)
+static char *own_name(const char *path, const char *name)
 {
         cleanup_free char *auth = mem_printf("auth/%s", name);
         const char *own = lies_under(path, auth) ? auth : name;
@@ -110,9 +112,42 @@ bool mounts_learn(struct mounts *m, const char *path, const char *name, const ch
                 own += strcspn(own, "/");
                 own += *own == '/';
         }
-        if (*own)
+        return *own ? mem_strdup(own) : NULL;
+}
+
+bool mounts_learn(struct mounts *m, const char *path, const char *name, const char *type, unsigned kv_version)
+{
+        cleanup_free char *own = own_name(path, name);
+
+        if (own)
                 add(m, own, type, kv_version);
-        return *own != '\0';
+        return own != NULL;
+}
+
+bool mounts_learn_in(struct mounts *m, const char *path, size_t namespace_len, const struct vault_reply *reply)
+{
+        cleanup_free char *own = reply->outcome == VAULT_OK ? own_name(path + namespace_len, reply->mount_path) : NULL;
+        cleanup_free char *whole = own ? mem_printf("%.*s%s", (int)namespace_len, path, own) : NULL;
+
+        if (whole)
+                add(m, whole, reply->mount_type, reply->kv_version);
+        return whole != NULL;
+}
+
+bool mounts_is_denial(const struct vault_reply *reply)
+{
+        return reply->outcome == VAULT_FORBIDDEN && strstr(reply->error, "preflight capability check");
+}
+
+/*
+ * OpenBao denies a lookup that leads from the request's namespace into a child, so each namespace that the path could name is
+ * asked in turn. Only a denial shows that the next segment is not a mount, whose engine would receive the next lookup.
+ */
+size_t mounts_next_namespace(const char *path, size_t namespace_len, const struct vault_reply *reply)
+{
+        const char *slash = strchr(path + namespace_len, '/');
+
+        return slash && mounts_is_denial(reply) ? (size_t)(slash - path) + 1 : 0;
 }
 
 bool mounts_may_recheck(struct mounts *m, const char *path, uint64_t now_usec)

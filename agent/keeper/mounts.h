@@ -7,6 +7,8 @@
 
 #include "common/json/json.h"
 
+struct vault_reply;
+
 struct mount {
         struct mount *next;
         char *path;            /* "kv/", as the paths of secrets begin */
@@ -35,6 +37,11 @@ enum mounts_turn mounts_ask(struct mounts *m, const char *path);
 void mounts_asked(struct mounts *m, const char *path, bool denied);
 /* Record Vault's response to a lookup of path. Return: false if the mount that it names does not contain path. */
 bool mounts_learn(struct mounts *m, const char *path, const char *name, const char *type, unsigned kv_version);
+/* The same for a lookup in the child namespace that the first namespace_len bytes of path name. */
+bool mounts_learn_in(struct mounts *m, const char *path, size_t namespace_len, const struct vault_reply *reply);
+bool mounts_is_denial(const struct vault_reply *reply); /* Does the namespace show the token no mount for the path? */
+/* Return: after that response, the length of the next namespace in path that may have the mount; 0 if there is none. */
+size_t mounts_next_namespace(const char *path, size_t namespace_len, const struct vault_reply *reply);
 /* May the known mount of path be looked up again now? True at most once in 10 s, however many of its secrets fail. */
 bool mounts_may_recheck(struct mounts *m, const char *path, uint64_t now_usec);
 void mounts_forget_hidden(struct mounts *m);

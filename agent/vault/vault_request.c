@@ -130,9 +130,10 @@ void vault_request_simple(struct vault_request *ret, enum vault_op op)
 }
 
 /* Any token may ask about what its policy gives it something of. */
-void vault_request_mount(struct vault_request *ret, const char *path)
+void vault_request_mount(struct vault_request *ret, const char *path, size_t namespace_len)
 {
-        cleanup_free char *whole = mem_printf("sys/internal/ui/mounts/%s", path);
+        cleanup_free char *whole =
+                mem_printf("%.*ssys/internal/ui/mounts/%s", (int)namespace_len, path, path + namespace_len);
 
         fill(ret, VAULT_MOUNT, "GET", api_path(whole, ""), NULL);
 }

@@ -44,7 +44,7 @@ static void make_requests(const struct spec *s, const struct spec_certificate *c
         vault_request_secret_id(&r, any_text(), any_text(), secret_new(0));
         vault_request_wrap_lookup(&r, secret_new(0));
         vault_request_simple(&r, any(0, VAULT_OPS - 1));
-        vault_request_mount(&r, s->path);
+        vault_request_mount(&r, s->path, 0);
         vault_request_read(&r, s->path);
         vault_request_list(&r, s->path);
         vault_request_page(&r, s->path, any_text());

@@ -96,7 +96,7 @@ static void paths_are_percent_encoded(void **state)
         check_request(&r, "GET", "/v1/kv/data/a%20b/c%3Fd%23e%25%C3%A4", NULL);
         vault_request_read(&r, "kv/data/a b%20?version=3");
         check_request(&r, "GET", "/v1/kv/data/a%20b%2520?version=3", NULL);
-        vault_request_mount(&r, "kv/data/a b?version=3");
+        vault_request_mount(&r, "kv/data/a b?version=3", 0);
         check_request(&r, "GET", "/v1/sys/internal/ui/mounts/kv/data/a%20b", NULL);
         vault_request_read(&r, "kv/data/a b?version=3");
         check_request(&r, "GET", "/v1/kv/data/a%20b?version=3", NULL);
@@ -549,7 +549,7 @@ static void mount_tells_what_it_is(void **state)
         struct vault_request request;
 
         (void)state;
-        vault_request_mount(&request, "kv/a b");
+        vault_request_mount(&request, "kv/a b", 0);
         assert_string_equal(request.method, "GET");
         assert_string_equal(request.path, "/v1/sys/internal/ui/mounts/kv/a%20b");
         vault_request_done(&request);
