@@ -253,6 +253,8 @@ int agent_open_state(struct agent *a)
                 r = open_dir(a->config->state_dir, identity, &a->state);
         if (r < 0)
                 return r;
+        if (a->config->hides_state_from_exec)
+                state_keep_secrets_in_memory(a->state);
         warning = swap_warning(a->config->state_dir);
         if (warning)
                 log_warn("%s", warning);

@@ -36,6 +36,8 @@ struct config_method {
         const char *const *variables;
         /* What the table cannot say; NULL: nothing. at: the config block */
         void (*check)(struct config_reader *r, const struct hcl_node *at, const void *settings);
+        /* Returns the credential file that a login removes, borrowed, or NULL. The function is optional. */
+        const char *(*removed_file)(const void *settings);
         /* What it has in common with the vault block, once that is read; NULL: nothing */
         void (*complete)(struct config_reader *r, struct config_vault *vault, const struct config_auth *a);
 };

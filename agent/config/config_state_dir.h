@@ -4,6 +4,8 @@
 
 #include "agent/config/config_read.h"
 
+/* Keeps the tokens and secrets from an exec program that runs as the agent's user. where is the position of its block. */
+void config_hide_state_from_exec(struct config_reader *r, const char *where);
 /* Points state_dir to its subdirectory if it cannot safely hold the state. Call it after the checks of the configured path. */
 void config_settle_state_dir(struct config_reader *r);
 

@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <string.h>
 
+#include "agent/config/config_state_dir.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/name_map.h"
@@ -129,14 +130,8 @@ static void check_owner(struct config_reader *r, struct child_config *c)
                 c->gid = pw->pw_gid;
         if (r->depth != CONFIG_FULL)
                 return;
-        if (c->uid == (uid_t)-1 && r->config->saves_nothing)
-                config_warn_at(r, c->where,
-                               "exec: the program runs as the agent's own user, so it can read a credential file that "
-                               "stays, and reload a configuration that it can change; add user = \"...\"");
-        else if (c->uid == (uid_t)-1)
-                config_warn_at(r, c->where,
-                               "exec: the program runs as the agent's own user, who can read the agent's token; add "
-                               "user = \"...\", which needs root, or set state_dir = \"none\"");
+        if (c->uid == (uid_t)-1)
+                config_hide_state_from_exec(r, c->where);
         else if (c->gid == (gid_t)-1)
                 config_error_at(r, c->where, "exec: user %u has no primary group; add group = \"...\"",
                                 (unsigned)c->uid);

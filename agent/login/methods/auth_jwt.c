@@ -43,6 +43,13 @@ static bool reads_anew(const struct config_auth *config)
         return !own->remove_jwt_after_reading;
 }
 
+static const char *removed_file(const void *jwt)
+{
+        const struct jwt *own = jwt;
+
+        return own->remove_jwt_after_reading ? own->path : NULL;
+}
+
 static void logged_in(const struct config_auth *config, struct auth_credentials *c)
 {
         const struct jwt *own = config->settings;
@@ -68,7 +75,8 @@ const struct auth_method auth_jwt = {
                    .mount_path = "auth/jwt",
                    .settings = settings,
                    .settings_len = array_len(settings),
-                   .settings_size = sizeof(struct jwt)},
+                   .settings_size = sizeof(struct jwt),
+                   .removed_file = removed_file},
         .role = configured_role,
         .role_meta_key = "role",
         .principal = principal,

@@ -50,8 +50,7 @@ def test_state_dir_none_leaves_no_credential_in_a_file(scene, agent):
 
 
 def test_default_still_saves_and_none_warns_until_that_state_is_deleted(scene, agent):
-    scene.start(DB, EXEC)
-    assert 'or set state_dir = "none"' in agent.log()
+    scene.start(DB)
     scene.stop()
     (tokens,) = [path for path in files_with_credentials(scene) if path.name == "tokens.json"]
     saved = tokens.read_bytes()

@@ -1,0 +1,111 @@
+/* agent/config/config_state_exec.c: the state of an agent whose exec program runs as the agent's user, and could read it. */
+#include "agent/config/config_state_dir.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+#include "agent/config/config_method.h"
+#include "agent/state/state.h"
+#include "common/mem.h"
+
+#define OWN_USER "exec: the program runs as the agent's own user, "
+#define NO_NEXT_LOGIN                                                                                                  \
+        "exec: %.200s is removed after reading and a new login is not saved, so a restart needs a new file; add "      \
+        "user = \"...\" to exec, or set state_dir = \"%.200s\", whose token the program can read, or set state_dir = " \
+        "\"none\" if a new file comes before each start"
+
+static bool has_tokens_file(const char *dir)
+{
+        cleanup_free char *path = mem_printf("%s/" STATE_TOKENS_FILE, dir);
+
+        return access(path, F_OK) == 0;
+}
+
+/* Will the start find a login? It may also adopt one from the default directory of releases before 0.3.0. */
+static bool has_saved_login(const struct config *c)
+{
+        cleanup_free char *below = state_dir_subdirectory(c->state_dir), *identity = NULL;
+        cleanup_json json_t *old = NULL;
+
+        if (has_tokens_file(c->state_dir) || (below && has_tokens_file(below)))
+                return true;
+        if (!c->old_state_dir || !c->auth.method || access(c->state_dir, F_OK) == 0)
+                return false;
+        identity = config_vault_identity(c);
+        old = state_inventory(c->old_state_dir, identity);
+        return old != NULL;
+}
+
+/* Return: the credential file that a login removes, borrowed; NULL if there is none, or if the removal would fail. */
+static const char *removed_file(const struct config_auth *auth)
+{
+        const char *file =
+                auth->method && auth->method->removed_file ? auth->method->removed_file(auth->settings) : NULL;
+        cleanup_free char *directory = file ? config_folder_of(file) : NULL;
+
+        return file && (access(directory, W_OK) == 0 || errno == ENOENT) ? file : NULL;
+}
+
+/* A site that was built for Vault Agent already delivers a new file for each start. */
+static void check_next_login(struct config_reader *r, const char *where)
+{
+        const char *file = removed_file(&r->config->auth);
+
+        if (file && r->compat)
+                config_warn_at(r, where, NO_NEXT_LOGIN, file, r->config->state_dir);
+        else if (file)
+                config_error_at(r, where, NO_NEXT_LOGIN, file, r->config->state_dir);
+}
+
+/* Each start creates new leases, so a crash loop would pile them up. Revoking is safe if only the exec program uses them. */
+static void choose_on_stop(struct config_reader *r, const char *where)
+{
+        struct config *c = r->config;
+        bool has_other_consumers = c->secrets_len > 0 || c->proxies_len > 0 || c->sinks_len > 0;
+
+        if (c->has_on_stop)
+                return;
+        if (r->compat || has_other_consumers) {
+                config_warn_at(r, where,
+                               "exec: no login is saved, so each restart leaves its leases until they expire; add "
+                               "on_stop = \"auto\" unless a program outlives the agent");
+                return;
+        }
+        c->revoke_on_stop = true;
+        c->keep_if_connected = true;
+}
+
+static void warn_of_exposure(struct config_reader *r, const char *where)
+{
+        const struct config *c = r->config;
+
+        if (!config_saves_secrets(c))
+                config_warn_at(r, where,
+                               OWN_USER
+                               "so it can read a credential file that stays, and reload a configuration that it "
+                               "can change; add user = \"...\"");
+        else if (c->is_state_dir_default)
+                config_warn_at(r, where,
+                               OWN_USER
+                               "who can read the agent's token until a reboot; add user = \"...\", which needs "
+                               "root, or stop the agent, give it a credential and delete %.200s",
+                               c->state_dir);
+        else
+                config_warn_at(r, where,
+                               OWN_USER "who can read the agent's token; add user = \"...\", which needs root, or set "
+                                        "state_dir = \"none\"");
+}
+
+/* A saved login stays in use, because it may be the only credential that works. */
+void config_hide_state_from_exec(struct config_reader *r, const char *where)
+{
+        struct config *c = r->config;
+
+        if (c->is_state_dir_default && c->state_dir) {
+                check_next_login(r, where);
+                c->hides_state_from_exec = !has_saved_login(c);
+        }
+        if (c->is_state_dir_default && !config_saves_secrets(c))
+                choose_on_stop(r, where);
+        warn_of_exposure(r, where);
+}
