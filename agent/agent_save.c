@@ -78,6 +78,8 @@ void agent_save(void *agent)
 
         if (r == 0 && (a->saving.is_lost || !a->saving.watch))
                 watch_lock(a);
+        if (r == 0 && (a->saving.is_lost || a->saving.error))
+                state_save_origin(a->state, a->config->origin);
         if (r == 0 && a->saving.is_lost) {
                 a->saving.is_lost = false;
                 (void)auth_save(a->auth);

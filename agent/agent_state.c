@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/agent_origin.h"
 #include "agent/agent_parts.h"
 #include "agent/config/config_method.h"
 #include "agent/config/swap.h"
@@ -35,20 +36,6 @@ static bool has_other_role_id(const struct config *c, const char *saved)
                 found = strstr(secret_bytes(text), saved);
                 return !found || parse_is_name(found + strlen(saved), 1);
         }
-        return false;
-}
-
-static bool writes_one_of(const struct config *c, const json_t *files)
-{
-        const struct renders_config *templates = config_part(c, &render_part);
-
-        for (size_t i = 0; i < templates->len; i++)
-                if (json_object_get(files, templates->items[i].destination))
-                        return true;
-        for (size_t i = 0; i < c->secrets_len; i++)
-                for (size_t j = 0; j < c->secrets[i].outputs_len; j++)
-                        if (json_object_get(files, c->secrets[i].outputs[j].path))
-                                return true;
         return false;
 }
 
@@ -132,7 +119,7 @@ static bool belongs_to(const struct config *c, json_t *inventory)
         const json_t *files = json_object_get(inventory, "files");
 
         if (json_object_size(files) > 0)
-                return writes_one_of(c, files);
+                return origin_writes_one_of(c, files);
         return !has_other_role_id(c, json_str(inventory, "role")) &&
                uses_all_saved_secrets(c, json_object_get(inventory, "secrets"));
 }
@@ -255,6 +242,7 @@ int agent_open_state(struct agent *a)
                 return r;
         if (a->config->hides_state_from_exec)
                 state_keep_secrets_in_memory(a->state);
+        origin_claim_state(a->config, a->state);
         warning = swap_warning(a->config->state_dir);
         if (warning)
                 log_warn("%s", warning);

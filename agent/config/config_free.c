@@ -1,6 +1,7 @@
 /* agent/config/config_free.c: gives a configuration's memory back. */
 #include "agent/config/config_read.h"
 
+#include "common/json/json.h"
 #include "common/mem.h"
 
 static void secret_done(struct config_secret *s)
@@ -77,6 +78,7 @@ struct config *config_free(struct config *c)
         mem_free(c->sinks);
         mem_free(c->closed_reason);
         mem_free(c->state_dir);
+        json_decref(c->origin);
         mem_free(c->outer_state_dir);
         mem_free(c->old_state_dir);
         mem_free(c->process.pid_file);

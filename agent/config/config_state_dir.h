@@ -4,9 +4,11 @@
 
 #include "agent/config/config_read.h"
 
+/* Records a value that tells this configuration from others with the same state_dir. Only its digest is kept. */
+void config_note_origin(struct config_reader *r, const char *key, const char *value);
 /* Keeps the tokens and secrets from an exec program that runs as the agent's user. where is the position of its block. */
 void config_hide_state_from_exec(struct config_reader *r, const char *where);
-/* Points state_dir to its subdirectory if it cannot safely hold the state. Call it after the checks of the configured path. */
+/* Completes the origin, and points state_dir to its subdirectory if it cannot safely hold the state. Call it after all checks. */
 void config_settle_state_dir(struct config_reader *r);
 
 #endif

@@ -203,6 +203,27 @@ void records_sweep(struct records *r, const char *prefix, void (*fn)(const char 
         }
 }
 
+/* Any number of configurations can send a template to a device such as /dev/null, so that is not counted as a file. */
+json_t *records_list_files(const char *dir)
+{
+        static const char *const prefixes[] = {"file:", "template:"};
+        cleanup_free char *path = mem_printf("%s/" STATE_JOURNAL_FILE, dir);
+        bool is_damaged = false;
+        cleanup_json json_t *lines = read_lines(path, &is_damaged);
+        json_t *files = json_object(), *line;
+        const char *key;
+
+        json_object_foreach (lines, key, line) {
+                for (size_t i = 0; i < array_len(prefixes); i++) {
+                        size_t len = strlen(prefixes[i]);
+
+                        if (strncmp(key, prefixes[i], len) == 0 && !fs_is_device(key + len))
+                                json_object_set_new(files, key + len, json_true());
+                }
+        }
+        return files;
+}
+
 struct records *records_open(const char *dir)
 {
         cleanup_json json_t *legacy = json_object(), *names = json_array();

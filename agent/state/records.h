@@ -10,6 +10,8 @@
 
 struct records;
 
+/* Return: new: {PATH:true} for each file block and template in the journal of dir. Call it before records_open(). */
+json_t *records_list_files(const char *dir);
 struct records *records_open(const char *dir); /* new; with dir NULL nothing is saved. Damage is logged and skipped */
 struct records *records_free(struct records *r);
 /* While guard returns -errno, records_put() fails with that error and leaves the directory alone. guard may be NULL. */

@@ -180,5 +180,5 @@ def test_every_state_file_has_a_format_version(agent, vault):
     vault.wait_for("sys/leases/renew")
     assert agent.stop() == 0
     records = {path.name: [json.loads(line) for line in path.read_text().split("\n") if line] for path in agent.state.glob("*.json*")}
-    assert {name.split("-")[0] for name in records} == {"tokens.json", "secret", "outputs.jsonl"}
+    assert {name.split("-")[0] for name in records} == {"tokens.json", "secret", "outputs.jsonl", "origin.json"}
     assert {name: {record.get("format") for record in lines} for name, lines in records.items()} == {name: {1} for name in records}
