@@ -86,6 +86,7 @@ void origin_claim_state(const struct config *c, struct state *st)
                          "their leases are left alone. Give each configuration its own state_dir, and delete the files "
                          "that are no longer needed",
                          c->state_dir);
+                state_mark_inherited(st);
                 forget_other_secrets(c, st);
                 state_remove_proxy(st);
                 (void)state_dir_remove(c->state_dir, STATE_JOURNAL_FILE);

@@ -218,6 +218,13 @@ bool tokens_occur_in(const struct tokens *all, const void *bytes, size_t len)
         return false;
 }
 
+void tokens_spare_others(struct tokens *all, const struct token *own)
+{
+        for (struct entry *e = all->first; e; e = e->next)
+                if (e->token != own)
+                        e->token->is_spared = true;
+}
+
 bool tokens_can_revoke(const struct tokens *all, const struct token *t)
 {
         return !all->ctx.are_from_file && !t->is_batch && !t->is_spared;

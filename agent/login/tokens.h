@@ -41,6 +41,7 @@ unsigned tokens_count(const struct tokens *all, enum token_role role);
 /* Visits the tokens to save, oldest first. Returns whether the last one is to be the current token after a restart. */
 bool tokens_each_saved(const struct tokens *all, void (*fn)(const struct token *t, void *arg), void *arg);
 bool tokens_occur_in(const struct tokens *all, const void *bytes, size_t len); /* See auth_contains_credential(). */
+void tokens_spare_others(struct tokens *all, const struct token *own); /* No other known token is ever revoked. own may be NULL. */
 bool tokens_can_revoke(const struct tokens *all, const struct token *t);
 
 /* Forgets expired tokens, and revokes the next replaced one without claims. Returns the time of a pending retry, or USEC_NEVER. */

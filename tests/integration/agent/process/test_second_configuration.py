@@ -2,9 +2,11 @@
 
 import pytest
 
-from scene import secret
+from daemons import approle
+from scene import forever, secret
 from servers import wait_until
 
+LOGIN = "auth/approle/login"
 WARNING = "was last used with other -config paths or variables"
 
 
@@ -29,7 +31,7 @@ def test_other_variable_leaves_the_first_file_and_lease(scene):
     run_once(scene, text, APP="shop")
     assert run_once(scene, text, APP="blog") == {"secret-blog.json"}
     assert WARNING in agent.log() and agent.read("shop.json") and len(scene.model.leases) == 2
-    assert scene.count("auth/approle/login") == 1
+    assert scene.count(LOGIN) == 1
     run_once(scene, text, APP="blog")
     assert WARNING not in agent.log() and agent.read("shop.json")
 
@@ -41,6 +43,20 @@ def test_other_path_and_vault_address_leave_the_first_file(scene):
     agent.address = agent.address.replace("127.0.0.1", "localhost")
     run_once(scene, block("blog", "blog.json"))
     assert WARNING in agent.log() and agent.read("shop.json")
+
+
+def test_other_role_leaves_the_first_token_even_after_a_failed_start(scene):
+    text, agent = block("${env.APP}", "${env.APP}.json") + 'on_stop = "${env.STOP}"\n', scene.agent
+    run_once(scene, text, APP="shop", STOP="keep")
+    tokens, leases = set(scene.model.tokens), set(scene.model.leases)
+    scene.model.role_ids.add("blog")
+    agent.login = approle(lambda: "blog", lambda: next(iter(scene.model.secret_ids)))
+    scene.vault.script(LOGIN, forever({"status": 500}))
+    scene.start(text, env={"APP": "blog", "STOP": "keep"}, ready=False).wait_log(WARNING)
+    scene.stop()
+    scene.vault.script(LOGIN, [])
+    run_once(scene, text, APP="blog", STOP="revoke")
+    assert (set(scene.model.tokens), set(scene.model.leases)) == (tokens, leases)
 
 
 def test_variable_that_a_reload_introduced_counts_too(scene):
