@@ -4,7 +4,6 @@ import os
 import re
 import subprocess
 from datetime import datetime
-from pathlib import Path
 
 import pytest
 from daemons import bin_dir
