@@ -984,6 +984,20 @@ static void removed_block_takes_a_copy_of_its_file(void **state)
         assert_false(exists(w, "db.json"));
 }
 
+static void state_without_secrets_has_no_digest_of_a_static_one(void **state)
+{
+        struct world *w = *state;
+
+        w->config.hides_state_from_exec = true;
+        start_with_state(w);
+        publish_static(w, "{\"a\":1}");
+        assert_false(has_saved_digest(w));
+        overwrite(w, "db.json", "theirs");
+        w->secret.outputs_len = 0;
+        output_file.reconfigure(w->self, &w->config);
+        assert_content(w, "db.json", "theirs");
+}
+
 static void removed_secret_leaves_a_file_with_other_content(void **state)
 {
         struct world *w = *state;
@@ -1082,6 +1096,7 @@ int main(void)
                 T(lists_of_earlier_versions_are_taken_over),
                 T(removed_block_leaves_a_file_with_other_content),
                 T(removed_block_takes_a_copy_of_its_file),
+                T(state_without_secrets_has_no_digest_of_a_static_one),
                 T(removed_secret_leaves_a_file_with_other_content),
                 T(deleted_secret_takes_an_edited_file_but_no_link),
                 T(digest_of_a_static_secret_is_saved_only_with_that_secret),
