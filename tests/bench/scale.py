@@ -112,7 +112,8 @@ def measured():
         login = {"role_id": ground.role_id, "secret_id": ground.secret_id}
         lease = json.dumps({"lease_id": vault.read("database/creds/r0")["lease_id"]})
         pki = ground.names.pki_mount
-        serial = vault.write(ground.names.issue_path, {"common_name": "notes.localhost"})["data"]["serial_number"]
+        vault.write(f"{pki}/roles/stored", {"allow_any_name": True, "ttl": "1h"})  # The role of notesd has no_store.
+        serial = vault.write(f"{pki}/issue/stored", {"common_name": "a.test"})["data"]["serial_number"]
         # Of a server that is gone in a minute: it may stand on a command line.
         header = f"X-Vault-Token: {vault.token}"
         asked = [("`sys/health`, the probe", "sys/health", None), ("Lease lookup", "sys/leases/lookup", lease),
