@@ -1,6 +1,7 @@
 """Rules 6, 7, 15: leases and tokens that end or are taken away behind the agent's back, and tokens of each sort."""
 
 import os
+import subprocess
 import time
 
 import pytest
@@ -9,7 +10,7 @@ from lease_support import (BEFORE_LOGIN_RETRY, CALM, Made, accessor, put_file, s
                            wait_for_log, wait_for_only_user, wait_for_other_version)
 from revocations import assert_token_was_revoked, assert_user_was_revoked
 from servers import wait_until
-from daemons import policy_text
+from daemons import bin_dir, policy_text
 
 import provision
 
@@ -92,6 +93,14 @@ def test_a_renewed_token_moves_the_end_that_readers_are_told(stand):
     wait_until("the word of it", lambda: watch.of("lease", "db"))
     answer = stand.app_peer.ask(stand.agent.socket, "GET", "/v1/" + stand.names.creds_path)
     assert 0 < answer.json()["lease_duration"] <= 16
+
+
+def test_explain_names_the_token_that_limits_a_lease(stand):
+    stand.provision(**CALM, token_ttl="60s").start_agent()
+    command = [f"{bin_dir()}/leasekeeper", "-socket", stand.agent.socket, "explain", "db"]
+    text = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
+    assert "limited by the agent's Vault token" in text
+    assert "next: renew" in text and "the Vault token that owns the lease" in text
 
 
 def test_the_token_at_its_max_ttl(stand):
