@@ -268,7 +268,7 @@ static void on_leftover(const char *name, const json_t *record, void *group)
         hand_over(g->all, NULL, &d);
         delivery_done(&d);
         if (g->kind->on_leftover)
-                g->kind->on_leftover(name, record);
+                g->kind->on_leftover(g, name, record);
 }
 
 static void target_free(struct target *t, bool is_removed)

@@ -107,6 +107,22 @@ static int erase(const struct records *r, const char *deletion)
         return err;
 }
 
+static void compact(struct records *r)
+{
+        bool is_damaged = false;
+        cleanup_json json_t *lines = read_lines(r->path, &is_damaged);
+
+        if (!is_damaged) /* The next start must see the damage. If writing fails, the obsolete lines only take space. */
+                (void)write_lines(r, lines);
+        r->obsolete = 0;
+}
+
+void records_compact(struct records *r)
+{
+        if (r->obsolete > 0 && (!r->guard || r->guard(r->arg) >= 0))
+                compact(r);
+}
+
 int records_put(struct records *r, const char *key, json_t *record, uint64_t *digest)
 {
         cleanup_free char *line = r->path && (record || *digest) ? line_of(key, record) : NULL;
@@ -131,14 +147,8 @@ int records_put(struct records *r, const char *key, json_t *record, uint64_t *di
         r->obsolete += (size_t)(*digest != 0) + !record;
         r->current += (size_t)(record != NULL) - (*digest != 0);
         *digest = next;
-        if (r->current == 0 || r->obsolete > r->current + SPARE_LINES) {
-                bool is_damaged = false;
-                cleanup_json json_t *lines = read_lines(r->path, &is_damaged);
-
-                if (!is_damaged) /* The next start must see the damage. If writing fails, the obsolete lines only take space. */
-                        (void)write_lines(r, lines);
-                r->obsolete = 0;
-        }
+        if (r->current == 0 || r->obsolete > r->current + SPARE_LINES)
+                compact(r);
         return 0;
 }
 

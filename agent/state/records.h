@@ -35,6 +35,7 @@ json_t *records_claim(struct records *r, const char *key, uint64_t *ret_digest);
 void records_sweep(struct records *r, const char *prefix, void (*fn)(const char *name, const json_t *record, void *arg), void *arg);
 /* Save a record unless *digest shows that it is unchanged. NULL deletes it, even on a full file system. Return: 0 or -errno. */
 int records_put(struct records *r, const char *key, json_t *record, uint64_t *digest);
+void records_compact(struct records *r); /* Removes the lines that later ones have superseded. */
 
 /* --- records_legacy.c --- */
 /* Convert the files of releases 0.1.0 to 0.3.0 into members of `records`, by key. Their names are added to the array `names`. */

@@ -1042,6 +1042,41 @@ static void digest_of_a_static_secret_is_saved_only_with_that_secret(void **stat
         assert_false(exists(w, "db.env"));
 }
 
+static unsigned saved_digests(const struct world *w)
+{
+        cleanup_free char *path = mem_printf("%s/outputs.jsonl", w->folder),
+                          *text = records_read_text(path, &(bool){false});
+        unsigned count = 0;
+
+        for (const char *at = text; at && (at = strstr(at, "sha256")); at++)
+                count++;
+        return count;
+}
+
+static void journal_forgets_the_digests_of_earlier_passwords(void **state)
+{
+        struct world *w = *state;
+        uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC;
+
+        set_output(w, 1, "second.json", &format_json);
+        start_with_state(w);
+        publish_static(w, "{\"a\":1}");
+        publish_static(w, "{\"a\":2}");
+        while (saved_digests(w) > 2) {
+                assert_true(clock_monotonic_usec() < end);
+                turn(w);
+        }
+        publish_static(w, "{\"a\":3}");
+        stop(w);
+        assert_int_equal(saved_digests(w), 2);
+        w->secret.outputs_len = 1;
+        start(w);
+        stop(w);
+        assert_int_equal(saved_digests(w), 1);
+        start(w);
+        restart_without_blocks(w);
+}
+
 static void file_is_still_recognised_after_its_lease_has_expired(void **state)
 {
         struct world *w = *state;
@@ -1100,6 +1135,7 @@ int main(void)
                 T(removed_secret_leaves_a_file_with_other_content),
                 T(deleted_secret_takes_an_edited_file_but_no_link),
                 T(digest_of_a_static_secret_is_saved_only_with_that_secret),
+                T(journal_forgets_the_digests_of_earlier_passwords),
                 T(file_is_still_recognised_after_its_lease_has_expired),
         };
 
