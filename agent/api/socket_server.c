@@ -243,6 +243,13 @@ static enum http_rank rank(const struct peer *peer, void *arg)
         return policy_has_rule(o->ctx.config, peer) ? HTTP_RANK_ENTITLED : HTTP_RANK_STRANGER;
 }
 
+static const char *advice_when_full(enum http_rank caller)
+{
+        if (caller == HTTP_RANK_STRANGER)
+                return "a user that no allow rule names gets only a few, whatever max_connections is";
+        return "close some, or raise max_connections in the agent's limits block and restart the agent";
+}
+
 static char *refusal(const struct http_conn *conn, int status, const char *detail, const char **ret_type, void *arg)
 {
         struct output_socket *o = arg;
@@ -282,6 +289,7 @@ static const struct http_handler unix_handler = {
         .on_request = on_unix_request,
         .refusal = refusal,
         .rank = rank,
+        .advice_when_full = advice_when_full,
         .body_max = body_max,
         .hand_written = hand_written,
 };

@@ -169,8 +169,9 @@ int ctl_unreachable(const char *socket, int err)
         case -ETIMEDOUT: return ctl_fail("%s: timed out waiting for the agent", socket);
         case -EPIPE: return ctl_fail("%s: the agent has closed the connection", socket);
         case -EPROTO:
-                return ctl_fail("%s: the response is truncated or is not HTTP; the agent may have too many connections",
-                                socket);
+                return ctl_fail(
+                        "%s: the response is truncated or is not HTTP; the agent may have reached max_connections",
+                        socket);
         default: return ctl_fail("%s: %s", socket, strerror(-err));
         }
 }

@@ -361,8 +361,14 @@ void conn_start(struct http_conn *c)
 
 void conn_turn_away(struct http_conn *c, int status)
 {
-        io_watch(&c->io, c->server->loop, on_ready, c);
-        conn_refuse(c, status, "too many connections");
+        struct http_server *s = c->server;
+        const char *advice = s->handler.advice_when_full ? s->handler.advice_when_full(c->rank) : NULL;
+        cleanup_free char *detail = advice ? mem_printf("too many connections; %s", advice) : NULL;
+
+        if (detail && c->peer && state_may_say(&s->refused_said_usec))
+                log_warn("refusing a client with uid %u: %s", (unsigned)c->peer->uid, detail);
+        io_watch(&c->io, s->loop, on_ready, c);
+        conn_refuse(c, status, detail ? detail : "too many connections");
 }
 
 void conn_free(struct http_conn *c)

@@ -47,6 +47,8 @@ struct http_handler {
         void (*on_close)(struct http_conn *conn, void *arg);
         /* May be NULL: all are equal, and no share is looked at. */
         enum http_rank (*rank)(const struct peer *peer, void *arg);
+        /* Returns what to do about a connection that finds no place. The client gets that text, and it is logged. May be NULL. */
+        const char *(*advice_when_full)(enum http_rank rank);
         /* Does the request ask whether all is well? Such ones are answered on kept places too; others get 503 there. May be NULL. */
         bool (*is_vital)(const struct http_request *req, void *arg);
         /* Returns the limit for this request's body, in place of body_max. Only its head has arrived. May be NULL. */

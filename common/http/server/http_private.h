@@ -127,7 +127,7 @@ struct http_server {
 
         TAILQ_HEAD(, http_listener) listeners;
         struct loop_timer *accept_again; /* after a lack of descriptors */
-        uint64_t full_said_usec, failed_said_usec, held_said_usec;
+        uint64_t full_said_usec, refused_said_usec, failed_said_usec, held_said_usec;
         size_t held; /* bytes that wait for slow clients, received and unsent */
 
         /* Each connection is in one of them: the longest there is first; of those that receive, the one silent for the longest. */
