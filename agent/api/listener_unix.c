@@ -166,6 +166,7 @@ static int give_to_user(const struct listener *l)
 
 int listener_open_path(const struct listener *l, int *ret_fd, struct own_socket **ret_socket)
 {
+        struct own_socket *file;
         int fd, err = take_over(l, ret_fd);
 
         if (err != -ENOENT) {
@@ -177,15 +178,16 @@ int listener_open_path(const struct listener *l, int *ret_fd, struct own_socket 
                 say_refused(l, err);
                 return err;
         }
+        file = own_socket_new(l->address);
         err = give_to_user(l);
         if (err < 0) {
+                own_socket_free(file);
                 close(fd);
-                unlink(l->address);
                 return err;
         }
         log_info("%s on %s", l->metrics_only ? "metrics and health" : "listening", l->address);
         *ret_fd = fd;
-        *ret_socket = own_socket_new(l->address);
+        *ret_socket = file;
         return 0;
 }
 

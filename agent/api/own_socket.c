@@ -41,14 +41,24 @@ struct own_socket *own_socket_inherit(const char *path)
         return s;
 }
 
-/* Return: true only if the path is known not to lead to this socket. */
-static bool has_left_path(const struct own_socket *s)
+/* Return: true only if the path is known to lead to this socket. */
+static bool is_at_path(const struct own_socket *s)
 {
         struct stat own, found;
 
+        if (lstat(s->path, &found) < 0 || fstat(s->file_fd, &own) < 0)
+                return false;
+        return found.st_dev == own.st_dev && found.st_ino == own.st_ino;
+}
+
+/* Return: true only if the path is known not to lead to this socket, whose file must be open. */
+static bool has_left_path(const struct own_socket *s)
+{
+        struct stat found;
+
         if (lstat(s->path, &found) < 0)
                 return errno == ENOENT || errno == ENOTDIR;
-        return fstat(s->file_fd, &own) == 0 && (found.st_dev != own.st_dev || found.st_ino != own.st_ino);
+        return !is_at_path(s);
 }
 
 void own_socket_check(void *self)
@@ -81,7 +91,7 @@ void own_socket_free(void *self)
 
         if (!s)
                 return;
-        if (!s->is_inherited && !has_left_path(s))
+        if (!s->is_inherited && is_at_path(s))
                 (void)unlink(s->path);
         if (s->file_fd >= 0)
                 close(s->file_fd);

@@ -137,8 +137,11 @@ static void on_closed(void *arg)
         struct runner *r = arg;
 
         r->wire = wire_free(r->wire);
-        (void)kill(r->pid, SIGKILL);
-        (void)waitpid(r->pid, NULL, 0);
+        /* If the agent was started with SIGCHLD ignored, the kernel has reaped the helper, and its number may be in use again. */
+        if (waitpid(r->pid, NULL, WNOHANG) == 0) {
+                (void)kill(r->pid, SIGKILL);
+                (void)waitpid(r->pid, NULL, 0);
+        }
         r->pid = 0;
         r->trouble =
                 mem_strdup("the helper process that runs programs has died; restart the agent to run programs again");
