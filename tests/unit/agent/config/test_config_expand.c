@@ -9,6 +9,7 @@
 
 #include "agent/config/config_expand.h"
 #include "common/buf.h"
+#include "common/json/json.h"
 #include "common/mem.h"
 
 static int set_up(void **state)
@@ -40,7 +41,8 @@ static void check(const char *text, const char *expected, const char *finding)
 {
         cleanup_buf struct buf got = BUF_INIT, wanted = BUF_INIT;
         struct config_findings findings = {0};
-        struct config_reader r = {.findings = &findings, .compat = true};
+        struct config config = {0};
+        struct config_reader r = {.config = &config, .findings = &findings, .compat = true};
         struct hcl_file *f = parse(text), *other = expected ? parse(expected) : NULL;
 
         assert_int_equal(config_expand(&r, f->root, f), expected != NULL);
@@ -55,6 +57,7 @@ static void check(const char *text, const char *expected, const char *finding)
         }
         hcl_file_free(f);
         hcl_file_free(other);
+        json_decref(config.origin);
         config_findings_done(&findings);
 }
 
