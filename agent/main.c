@@ -11,6 +11,7 @@
 #include "agent/command_line.h"
 #include "agent/config/config.h"
 #include "agent/config/config_environment.h"
+#include "agent/config/config_proxy_rules.h"
 #include "agent/own_pid_file.h"
 #include "agent/render/render_config.h"
 #include "agent/runner/runner.h"
@@ -60,6 +61,8 @@ static int check(const struct command_line *cl)
                            (syntax_only || render_check_limits(config, &findings));
         int code = can_preview && !config->closed_reason ? 0 : 1;
 
+        if (config)
+                config_warn_of_restricting_rules(config, &findings);
         print_findings(&findings);
         summary = config_findings_summary(&findings);
         if (can_preview && cl->command == COMMAND_CHECK_LIVE)

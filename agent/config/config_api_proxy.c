@@ -23,8 +23,8 @@ static void read_capabilities(struct config_reader *r, const struct hcl_node *va
                         *capabilities |= 1U << i;
                 else if (strcmp(*name, "deny") == 0)
                         config_error(r, value,
-                                     "the capability \"deny\" is not supported, because a proxy's rules only add "
-                                     "permissions; grant narrower paths instead");
+                                     "the capability \"deny\" is not supported; grant narrower paths, or give this "
+                                     "path a rule with fewer capabilities");
                 else
                         config_error(r, value,
                                      "a proxy cannot grant the capability \"%.60s\"; use create, read, update, patch, "
@@ -100,6 +100,8 @@ static void read_path_body(struct config_reader *r, const char *label, const str
         else if (path.cache_usec > 0 && !(path.capabilities & CAN_READ))
                 config_warn(r, body, "path \"%.100s\": only reads are cached; add \"read\", or remove cache", label);
         path.pattern = mem_strdup(label);
+        path.sets_cache = config_member(body, "cache") != body;
+        path.sets_share = config_member(body, "share") != body;
         proxy->paths = mem_resize(proxy->paths, proxy->paths_len + 1, sizeof(*proxy->paths));
         proxy->paths[proxy->paths_len++] = path;
 }

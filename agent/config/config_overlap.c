@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/config/config_pattern.h"
+#include "agent/config/config_proxy_rules.h"
 #include "agent/config/config_read.h"
 #include "common/buf.h"
 #include "common/mem.h"
@@ -45,7 +46,20 @@ static void note(json_t *warnings, const struct config_proxy *block, char *text)
         mem_free(text);
 }
 
-static void check_hidden(json_t *warnings, const struct config_proxy *block, json_t *rules, const char *pattern)
+/* Return: what the caller's rules with the pattern `wide` still grant where the pattern `narrow` matches too. */
+static unsigned granted_despite(const struct config *c, const struct config_allow *caller, const char *wide,
+                                const char *narrow)
+{
+        unsigned granted = 0;
+
+        for (size_t i = 0; i < c->proxies_len; i++)
+                if (admits(&c->proxies[i], caller))
+                        granted |= config_rule_grants_despite(&c->proxies[i], wide, narrow);
+        return granted;
+}
+
+static void check_hidden(json_t *warnings, const struct config *c, const struct config_proxy *block,
+                         const struct config_allow *caller, json_t *rules, const char *pattern)
 {
         const char *other;
         json_t *unused;
@@ -54,6 +68,8 @@ static void check_hidden(json_t *warnings, const struct config_proxy *block, jso
                 unsigned denied = pattern_denied_by(rules, other, pattern, pattern_get(rules, pattern));
                 cleanup_buf struct buf names = BUF_INIT;
 
+                if (denied)
+                        denied &= granted_despite(c, caller, pattern, other);
                 for (size_t i = 0; i < CAPABILITIES; i++)
                         if (denied >> i & 1)
                                 buf_printf(&names, "%s%s", names.len ? ", " : "", config_capabilities[i]);
@@ -61,7 +77,7 @@ static void check_hidden(json_t *warnings, const struct config_proxy *block, jso
                         note(warnings, block,
                              mem_printf(
                                      "path \"%.100s\" does not restrict path \"%.100s\" as it would in a Vault policy, "
-                                     "because proxy rules add up; make the paths disjoint, or add %s to the first",
+                                     "because these rules add up; make the paths disjoint, or add %s to the first",
                                      other, pattern, names.data));
         }
 }
@@ -100,8 +116,10 @@ static void check_write(json_t *warnings, const struct config_proxy *block, json
                                 pattern, creator));
 }
 
-static void check_caller(json_t *warnings, const struct config_proxy *block, json_t *all, json_t *own)
+static void check_caller(json_t *warnings, const struct config *c, const struct config_proxy *block,
+                         const struct config_allow *caller, json_t *all)
 {
+        cleanup_json json_t *own = rules_of(c, caller);
         const char *pattern;
         json_t *unused;
 
@@ -114,33 +132,37 @@ static void check_caller(json_t *warnings, const struct config_proxy *block, jso
                                         "Vault policy "
                                         "cannot, so the printed policy has \"%.100s\"; write the path without them",
                                         pattern, printed));
-                check_hidden(warnings, block, own, pattern);
+                check_hidden(warnings, c, block, caller, own, pattern);
                 check_write(warnings, block, all, own, pattern);
         }
 }
 
 /* Checking a set of rules takes quadratic time, and a group that many blocks name has the same large set in each. */
-static bool add_if_new(json_t *checked, json_t *rules)
+static bool add_if_new(json_t *checked, const struct config *c, const struct config_allow *caller)
 {
-        for (size_t i = 0; i < json_array_size(checked); i++)
-                if (json_equal(json_array_get(checked, i), rules))
-                        return false;
-        json_array_append(checked, rules);
+        cleanup_buf struct buf blocks = BUF_INIT;
+
+        for (size_t i = 0; i < c->proxies_len; i++)
+                if (admits(&c->proxies[i], caller))
+                        buf_printf(&blocks, "%zu ", i);
+        if (json_object_get(checked, buf_text(&blocks)))
+                return false;
+        json_object_set_new_nocheck(checked, buf_text(&blocks), json_true());
         return true;
 }
 
 void config_warn_of_overlaps(struct config_reader *r, const struct config *c)
 {
-        cleanup_json json_t *warnings = json_object(), *all = rules_of(c, NULL), *checked = json_array();
+        cleanup_json json_t *warnings = json_object(), *all = rules_of(c, NULL), *checked = json_object();
         const char *text;
         json_t *where;
 
         for (size_t i = 0; i < c->proxies_len; i++) {
                 for (size_t k = 0; k < c->proxies[i].allow_len; k++) {
-                        cleanup_json json_t *own = rules_of(c, &c->proxies[i].allow[k]);
+                        const struct config_allow *caller = &c->proxies[i].allow[k];
 
-                        if (add_if_new(checked, own))
-                                check_caller(warnings, &c->proxies[i], all, own);
+                        if (add_if_new(checked, c, caller))
+                                check_caller(warnings, c, &c->proxies[i], caller, all);
                 }
         }
         json_object_foreach (warnings, text, where)

@@ -171,6 +171,19 @@ static bool outranks(const char *a, const char *b)
         return strlen(a) != strlen(b) ? strlen(a) > strlen(b) : strcmp(a, b) > 0;
 }
 
+/* Do the patterns agree up to the first wildcard of either? */
+static bool begin_alike(const char *a, const char *b)
+{
+        size_t a_len = strcspn(a, "+*"), b_len = strcspn(b, "+*");
+
+        return strncmp(a, b, a_len < b_len ? a_len : b_len) == 0;
+}
+
+bool pattern_is_preferred(const char *a, const char *b)
+{
+        return begin_alike(a, b) && !is_exact(b) && (is_exact(a) || outranks(a, b));
+}
+
 static bool has_exact_rule(const json_t *policy, const char *path)
 {
         return is_exact(path) && json_object_get(policy, path);
@@ -220,11 +233,10 @@ static unsigned denied_at(const struct conflict *c, const char *path)
 static size_t sample_depth(const struct conflict *c)
 {
         size_t depth = depth_of(depth_of(c->pattern) > depth_of(c->other) ? c->pattern : c->other);
-        size_t a = strcspn(c->pattern, "+*"), b = strcspn(c->other, "+*");
         const char *rule;
         json_t *unused;
 
-        if (strncmp(c->pattern, c->other, a < b ? a : b) != 0 || !(c->capabilities & ~pattern_get(c->policy, c->other)))
+        if (!begin_alike(c->pattern, c->other) || !(c->capabilities & ~pattern_get(c->policy, c->other)))
                 return 0;
         if (is_glob(c->pattern) && is_glob(c->other))
                 json_object_foreach (c->policy, rule, unused)

@@ -1,6 +1,6 @@
 /*
- * agent/config/config_pattern.h: the path patterns of proxy rules and Vault policies. A proxy's rules add up, whereas Vault applies
- * only the most specific rule that matches. Pure.
+ * agent/config/config_pattern.h: the path patterns of proxy rules and Vault policies. A proxy's rules can add up, whereas Vault
+ * applies only the most specific rule that matches. Pure.
  *
  * A set of rules is a JSON object that maps each pattern to its CAN_ bits.
  */
@@ -13,6 +13,8 @@
 
 bool pattern_matches(const char *pattern, const char *path); /* "+" stands for one segment, and a final "*" for any rest. */
 bool pattern_matches_below(const char *pattern, const char *prefix); /* Can it match a path that begins with prefix? */
+/* Would Vault apply a instead of b on a path that both match? It is false if their beginnings rule out such a path. */
+bool pattern_is_preferred(const char *a, const char *b);
 bool pattern_overlaps(const char *a, const char *b);
 /* Return: new: the pattern, or a wider one if Vault would refuse it or read it as a template. */
 char *pattern_for_vault(const char *pattern);

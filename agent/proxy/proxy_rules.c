@@ -5,12 +5,31 @@
 
 #include "agent/config/config.h"
 #include "agent/config/config_pattern.h"
+#include "agent/config/config_proxy_rules.h"
 #include "agent/rules/instant.h"
 #include "agent/store/policy.h"
 #include "common/mem.h"
 
 #define LOOKUP_BURST      3
 #define LOOKUP_EVERY_USEC (60 * USEC_PER_SEC) /* A lease that is read all the time costs one lookup in this time. */
+
+/* directory is the path with a final slash if the request is a list, and otherwise NULL. */
+static bool matches(const struct config_proxy_path *rule, const char *path, const char *directory)
+{
+        return pattern_matches(rule->pattern, path) || (directory && pattern_matches(rule->pattern, directory));
+}
+
+/* Return: the capabilities that narrower rules take from a matching rule on this path. */
+static unsigned withheld_from(const struct config_proxy *block, const struct config_proxy_path *rule, const char *path,
+                              const char *directory)
+{
+        unsigned withheld = 0;
+
+        for (size_t i = 0; i < block->paths_len; i++)
+                if (matches(&block->paths[i], path, directory))
+                        withheld |= config_rule_withholds(block, &block->paths[i], rule);
+        return withheld;
+}
 
 const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block, enum proxy_operation operation,
                                                const char *path)
@@ -26,8 +45,9 @@ const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block,
         for (size_t i = 0; i < block->paths_len; i++) {
                 const struct config_proxy_path *rule = &block->paths[i];
 
-                if ((rule->capabilities & needed[operation]) &&
-                    (pattern_matches(rule->pattern, path) || (directory && pattern_matches(rule->pattern, directory))))
+                if (!(rule->capabilities & needed[operation]) || !matches(rule, path, directory))
+                        continue;
+                if (!(withheld_from(block, rule, path, directory) & needed[operation]))
                         return rule;
         }
         return NULL;

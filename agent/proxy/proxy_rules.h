@@ -13,7 +13,7 @@ struct config_proxy;
 struct config_proxy_path;
 struct policy_view;
 
-/* Return: borrowed: the block's first rule that grants the operation on the path; NULL if none does. */
+/* Return: borrowed: the block's first rule that grants the operation on the path, and that no other restricts there; NULL if none does. */
 const struct config_proxy_path *proxy_rule_for(const struct config_proxy *block, enum proxy_operation operation, const char *path);
 /*
  * Decides a new request and, after a reload, whether a request in progress or a shared lease may go on.

@@ -58,7 +58,7 @@ def read_rule(path):
     (block(read_rule("kv/../sys")), "has an empty, . or .. segment"),
     (block(read_rule("kv/a?version=1")), "without encoding or a query"),
     (block(read_rule("auth/token/create")), "is not in a secrets engine"),
-    (block('path "kv/a" { capabilities = ["deny"] }'), "only add permissions"),
+    (block('path "kv/a" { capabilities = ["deny"] }'), "grant narrower paths"),
     (block('path "kv/a" { capabilities = ["sudo"] }'), 'cannot grant the capability "sudo"'),
     (block('path "kv/a" { }'), "grants nothing"),
     (block('path "kv/a" { capabilities = ["read"]  shared = false }'), 'did you mean "share"'),

@@ -87,10 +87,24 @@ def generate(seed, depth):
              rng.sample(("read", "list", "delete"), rng.randint(1, 2))) for _ in range(rng.randint(2, 5))]
 
 
-def grants(rules, capability, path):
+def matching(rules, capability, path):
+    """Return each pattern that matches, with the capabilities of all its rules."""
     spellings = (path, path + "/") if capability == "list" else (path,)
-    return any(re.fullmatch("/" + pattern.replace("*", ".*").replace("+", "[^/]*"), spelling)
-               for pattern, capabilities in rules if capability in capabilities for spelling in spellings)
+    return [(pattern, {name for same, names in rules if same == pattern for name in names}) for pattern, _ in rules
+            if any(re.fullmatch("/" + pattern.replace("*", ".*").replace("+", "[^/]*"), spelling) for spelling in spellings)]
+
+
+def priority(pattern):
+    """Vault's order of patterns, as its manual gives it."""
+    wildcard = re.search(r"[+*]", pattern)
+    return (1,) if not wildcard else (0, wildcard.start(), not pattern.endswith("*"), -pattern.count("+"), len(pattern), pattern)
+
+
+def grants(rules, capability, path):
+    found = matching(rules, capability, path)
+    return any(capability in wide and not any(priority(other) > priority(pattern) and narrow & wide and capability not in narrow
+                                              for other, narrow in found)
+               for pattern, wide in found)
 
 
 @pytest.mark.parametrize(("count", "depth"), [(4, 2), pytest.param(20, 3, marks=pytest.mark.slow)])
@@ -103,17 +117,24 @@ def test_generated_rules_work_under_the_printed_policy_and_differences_are_repor
     for (top, rules), (capability, method), path in itertools.product(sets.items(), METHODS.items(), paths):
         case = (rules, method, path)
         expected = 404 if grants(rules, capability, path) else 403  # The mount is empty.
+        is_restricted = expected == 403 and any(capability in granted for _, granted in matching(rules, capability, path))
+        assert not is_restricted or f'restricts path "{top}/' in warned, case
         assert proxied(agent, method, top + path).status == expected, case
         if same.raw(method, top + path)[0] != expected:
-            assert expected == 404 and f'"{top}/' in warned, case
-        if expected == 403 and f'too:\npath "{top}/' not in policy:
+            # The servers disagree on whether a list is first matched with or without its final slash.
+            assert (expected == 404 or (is_restricted and capability == "list")) and f'"{top}/' in warned, case
+        if expected == 403 and not is_restricted and f'too:\npath "{top}/' not in policy:
             assert printed.raw(method, top + path)[0] == 403, case
 
 
-def test_check_warns_only_where_rules_grant_more_than_a_policy(agent):
+def test_check_warns_only_where_rules_restrict_or_grant_more_than_a_policy(agent):
     wide, narrow = rule("kv/app/*", "create", "read", "update"), rule("kv/app/key", "read")
     cases = [
-        (block(wide + narrow), 'path "kv/app/key" does not restrict path "kv/app/*"'),
+        (block(wide + narrow), 'path "kv/app/key" restricts path "kv/app/*", as in a Vault policy; if callers need create, update'),
+        (block(wide + rule("kv/app/key", "delete")), 'path "kv/app/key" does not restrict path "kv/app/*"'),
+        (block(wide + narrow.replace("}", ' cache = "1m" }')), "does not restrict"),
+        (block(wide + rule("kv/app/key", "read", "update")), "add create to the first"),
+        (block(wide + rule("kv/other/key", "read")), None),
         (block(wide) + block(narrow, "q"), "add create, update to the first"),
         (block(rule("kv/inbox/*", "create")), "create also permits overwriting"),
         (block(wide) + block(rule("kv/+/key", "update"), "q", "4242"), "update also permits creating"),
@@ -124,6 +145,24 @@ def test_check_warns_only_where_rules_grant_more_than_a_policy(agent):
     for text, warning in cases:
         found = warnings(agent.configure(SOCKET + text))
         assert (len(found) == 1 and warning in found[0]) if warning else not found, (text, found)
+
+
+@pytest.mark.quick
+def test_narrower_rule_restricts_until_it_gets_the_capability(agent, vault, mount):
+    def write(name):
+        return ask(UnixConnection(str(agent.dir / "agent.sock"), 60), "POST", f"/v1/{mount}/{name}", '{"a": "b"}').status
+
+    def with_setting(text, setting):
+        return text.replace("}", f" {setting} }}")
+
+    wide = with_setting(rule(f"{mount}/*", "create", "read", "update"), 'cache = "1m"  share = false')
+    settings = {"key": "", "same": 'cache = "1m"', "uncached": 'cache = "0s"', "shared": "share = true"}
+    narrow = "".join(with_setting(rule(f"{mount}/{name}", "read"), setting) for name, setting in settings.items())
+    start_with_printed_policy(agent, vault, mount, block(narrow + wide + rule(f"{mount}/adds", "delete")))
+    assert [write(name) for name in (*settings, "adds", "other")] == [403, 403, 204, 204, 204, 204]
+    assert proxied(agent, "GET", f"{mount}/key").status == 404 and " restricts " not in agent.log()
+    agent.edit(rule(f"{mount}/key", "read")[:-2], rule(f"{mount}/key", "read", "update")[:-2])
+    assert agent.ask("POST", "reload").status == 200 and write("key") == 204
 
 
 def test_patterns_that_vault_reads_differently_get_a_valid_policy(agent, vault, mount):
