@@ -58,7 +58,7 @@ static char *why_taken(const char *path)
         if ((directory.st_mode & S_IWOTH) && st.st_uid != 0 && st.st_uid != geteuid())
                 return NULL;
         err = pid_file_read(path, 0, &file);
-        if (err == -EBADMSG || S_ISSOCK(st.st_mode) || S_ISFIFO(st.st_mode))
+        if (err == -EBADMSG)
                 return mem_strdup("is not a PID file; the agent writes it only after it has been removed");
         if (err == 0 && names_other_process(&file))
                 return mem_printf("belongs to the running process %d; the agent writes it only after that has exited",
