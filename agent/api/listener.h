@@ -16,6 +16,7 @@ struct listener {
         mode_t socket_mode; /* unix; default 0660 */
         /* socket_mode is not configured. */
         bool has_default_mode;
+        bool follows_umask; /* The default mode is reduced by the umask, because only that mode guards the proxy. */
         char *socket_user, *socket_group;
         uid_t socket_uid; /* (uid_t)-1: leave */
         gid_t socket_gid; /* (gid_t)-1: leave */
@@ -27,6 +28,7 @@ struct listener {
 };
 
 #define LISTENER_TLS_FILES 3
+#define LISTENER_DEFAULT_MODE 0660
 
 struct listener_block { /* while it is read: the keys' offsets count from here */
         struct listener l;

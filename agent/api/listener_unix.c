@@ -27,7 +27,7 @@ void listener_check_path(struct config_reader *r, const struct hcl_node *node, s
         listener_ignore_header(r, block);
         l->has_default_mode = l->socket_mode == MODE_UNSET;
         if (l->has_default_mode)
-                l->socket_mode = 0660;
+                l->socket_mode = LISTENER_DEFAULT_MODE;
         if (r->compat)
                 config_make_absolute(&l->address);
         config_claim(r, CLAIM_FILE, l->address, "the socket", l->where);
@@ -84,6 +84,16 @@ static void check_folder(struct config_reader *r, const struct listener *l)
                                 folder);
 }
 
+/* Releases before 2.0 gave the group access. A .socket unit's socket keeps its mode, but cannot be recognised here. */
+static void warn_if_group_loses_access(struct config_reader *r, const struct listener *l, const struct stat *st)
+{
+        if (l->follows_umask && (st->st_mode & S_IWGRP) && !(l->socket_mode & S_IWGRP))
+                config_warn_at(r, l->where,
+                               "the mode of %.200s changes from %04o to %04o under this umask, unless a .socket unit "
+                               "creates it; if its group must still use the proxy, set socket_mode = \"0660\"",
+                               l->address, (unsigned)(st->st_mode & 0777), (unsigned)l->socket_mode);
+}
+
 void listener_check_machine(struct config_reader *r, const struct listener *l)
 {
         struct stat st;
@@ -95,10 +105,15 @@ void listener_check_machine(struct config_reader *r, const struct listener *l)
         if (lstat(l->address, &st) < 0) {
                 check_folder(r, l);
                 check_owner(r, l);
-        } else if (!S_ISSOCK(st.st_mode)) {
+                return;
+        }
+        if (!S_ISSOCK(st.st_mode)) {
                 config_error_at(r, l->where, "%.200s is not a socket; remove it, or give the socket another path",
                                 l->address);
-        } else if (st.st_uid != geteuid() && geteuid() != 0) {
+                return;
+        }
+        warn_if_group_loses_access(r, l, &st);
+        if (st.st_uid != geteuid() && geteuid() != 0) {
                 config_warn_at(r, l->where,
                                "%.200s is a socket owned by user %u; unless a .socket unit created it, remove it, or "
                                "give this agent's socket another path",
@@ -113,6 +128,7 @@ void listener_check_machine(struct config_reader *r, const struct listener *l)
 /* Where a .socket unit made the socket, its owner and mode are the unit's, and so is its path: it outlives us. */
 static int take_over(const struct listener *l, int *ret_fd)
 {
+        mode_t mode = l->has_default_mode ? LISTENER_DEFAULT_MODE : l->socket_mode;
         struct sockaddr_un addr = {.sun_family = AF_UNIX};
         struct stat st;
         int err;
@@ -123,10 +139,10 @@ static int take_over(const struct listener *l, int *ret_fd)
         err = sdnotify_listen_socket((const struct sockaddr *)&addr, sizeof(addr), ret_fd);
         if (err < 0)
                 return err;
-        if (stat(l->address, &st) == 0 && (st.st_mode & 07777) != l->socket_mode)
+        if (stat(l->address, &st) == 0 && (st.st_mode & 07777) != mode)
                 log_warn("%s: the service manager created the socket with mode %04o, not %04o; SocketMode= in the "
                          ".socket unit takes precedence",
-                         l->where, (unsigned)(st.st_mode & 07777), (unsigned)l->socket_mode);
+                         l->where, (unsigned)(st.st_mode & 07777), (unsigned)mode);
         if (l->socket_gid != (gid_t)-1 && stat(l->address, &st) == 0 && st.st_gid != l->socket_gid)
                 log_warn("%s: the service manager created the socket with group %u, not %u; SocketGroup= in the "
                          ".socket unit takes precedence; after changing that, %s",

@@ -134,7 +134,7 @@ static void check_socket(struct check *c, const struct listener *l)
         struct stat st, directory;
         bool exists = fs_stat_with_directory(l->address, 0, &st, &directory) == 0;
 
-        if (!exists && l->has_default_mode)
+        if (!exists && l->has_default_mode && !l->follows_umask)
                 buf_printf(&effect, "it would have mode %04o regardless of the umask; set socket_mode", l->socket_mode);
         else if (exists && (st.st_mode ^ l->socket_mode) & 0222)
                 buf_printf(&effect, "the mode would change from %04o to %04o, which changes who can connect",

@@ -47,6 +47,11 @@ void fs_keep_umask(void)
         directory_umask = mask & 077;
 }
 
+mode_t fs_kept_umask(void)
+{
+        return directory_umask;
+}
+
 void fs_reserve(const char *directory)
 {
         if (!directory || stat(directory, &reserved) < 0)
