@@ -1,5 +1,5 @@
 /* agent/keeper/keepers_invalidation.c: finds the secrets that a write has changed, and lets the proxy wait for their new values. */
-#include "agent/keeper/keeper.h"
+#include "agent/keeper/keeper_parts.h"
 
 #include <string.h>
 
@@ -43,6 +43,27 @@ static bool changes_kv(const struct keepers_write *write, const struct spec *spe
         if (spec->list && len == 0)
                 return true;
         return strncmp(name, written, len) == 0 && written[len] == (spec->list ? '/' : '\0');
+}
+
+void keepers_reread(struct store_secret *s, uint64_t at_usec)
+{
+        struct keeper *k = store_tag(s);
+
+        if (life_mints(&k->life) || k->life.config.writes)
+                return;
+        k->life.refresh_usec = usec_min(k->life.refresh_usec, at_usec);
+        if (k->all->phase == KEEPERS_RUNNING)
+                loop_timer_in(k->timer, 0);
+}
+
+bool keeper_invalidate(struct keeper *k)
+{
+        if (life_mints(&k->life) || k->life.config.writes)
+                return false;
+        k->unread_write = k->all->writes;
+        keeper_retry_now(k); /* The write may have created a missing secret. */
+        keepers_reread(k->secret, 0);
+        return true;
 }
 
 static void invalidate(struct keeper *k, json_t **pending)
