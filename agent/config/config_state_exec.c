@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "agent/config/config_method.h"
-#include "agent/state/state.h"
+#include "agent/state/state_location.h"
 #include "common/mem.h"
 
 #define OWN_USER "exec: the program runs as the agent's own user, "
@@ -14,26 +14,17 @@
         "user = \"...\" to exec, or set state_dir = \"%.200s\", whose token the program can read, or set state_dir = " \
         "\"none\" if a new file comes before each start"
 
-static bool has_tokens_file(const char *dir)
-{
-        cleanup_free char *path = mem_printf("%s/" STATE_TOKENS_FILE, dir);
-
-        return access(path, F_OK) == 0;
-}
-
 /* Will the start find a login? It may also adopt one from the default directory of releases before 0.3.0. */
 static bool has_saved_login(const struct config *c)
 {
-        cleanup_free char *below = state_dir_subdirectory(c->state_dir), *identity = NULL;
-        cleanup_json json_t *old = NULL;
+        cleanup_free char *identity = NULL;
 
-        if (has_tokens_file(c->state_dir) || (below && has_tokens_file(below)))
+        if (state_has_login(c->state_dir))
                 return true;
         if (!c->old_state_dir || !c->auth.method || access(c->state_dir, F_OK) == 0)
                 return false;
         identity = config_vault_identity(c);
-        old = state_inventory(c->old_state_dir, identity);
-        return old != NULL;
+        return state_has_old_login(c->old_state_dir, identity);
 }
 
 /* Return: the credential file that a login removes, borrowed; NULL if there is none, or if the removal would fail. */

@@ -11,9 +11,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "agent/state/state_location.h"
 #include "common/json/json.h"
 
-#define STATE_SUBDIRECTORY    "leasekeeper-state"
 #define STATE_SUFFIX          ".json"
 #define STATE_ASIDE_SUFFIX    ".aside"
 #define STATE_SECRET_PREFIX   "secret-"
@@ -32,8 +32,6 @@
 
 bool state_dir_owns(const char *dir, const char *name); /* Does this file exist, and did the agent create it? */
 bool state_dir_is_planted(const char *path);            /* Could another user have chosen its content? Then it must not be read. */
-/* Return: new: the subdirectory for the state, if dir itself cannot safely hold it; otherwise NULL. */
-char *state_dir_subdirectory(const char *dir);
 /* Return: new: the first JSON value in the file; NULL if there is none, or if the file is planted. */
 json_t *state_dir_read_json(const char *path);
 /* Return: new: the path of a file in dir that a later release wrote; NULL if there is none. */

@@ -72,6 +72,21 @@ json_t *state_inventory(const char *dir, const char *identity)
         return inventory;
 }
 
+bool state_has_old_login(const char *dir, const char *identity)
+{
+        cleanup_json json_t *inventory = state_inventory(dir, identity);
+
+        return inventory != NULL;
+}
+
+bool state_has_login(const char *dir)
+{
+        cleanup_free char *path = mem_printf("%s/" STATE_TOKENS_FILE, dir);
+        cleanup_free char *below = mem_printf("%s/" STATE_SUBDIRECTORY "/" STATE_TOKENS_FILE, dir);
+
+        return access(path, F_OK) == 0 || access(below, F_OK) == 0;
+}
+
 json_t *state_peek_tokens(const char *dir, const char *identity)
 {
         cleanup_free char *path = mem_printf("%s/" STATE_TOKENS_FILE, dir);

@@ -46,7 +46,8 @@ def test_nothing_is_saved_and_a_stop_leaves_nothing_in_vault(scene, agent):
     assert not scene.model.leases and not scene.model.tokens
 
 
-@pytest.mark.parametrize(("mode", "block", "is_warned"), [("agent", "", True), ("", secret("other"), True), ("", 'on_stop = "keep"\n', False)],
+@pytest.mark.parametrize(("mode", "block", "is_warned"),
+                         [("agent", "", True), ("", secret("other"), True), ("", 'on_stop = "keep"\n', False)],
                          ids=["compatibility mode", "secret block", "keep"])
 def test_leases_that_others_may_use_outlive_the_agent(scene, agent, mode, block, is_warned):
     agent.words = [mode] if mode else []
