@@ -227,11 +227,6 @@ bool spec_same(const struct spec *a, const struct spec *b)
         return strcmp(x, y) == 0;
 }
 
-bool spec_parameter(const struct spec *s, const char *name, struct json_text *ret_value)
-{
-        return json_text_find(read_text(s->parameters), name, ret_value);
-}
-
 bool spec_is_read(const struct spec *s)
 {
         return !s->certificate && !s->parameters && !s->list && !s->bundle;

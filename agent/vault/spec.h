@@ -7,8 +7,6 @@
 
 #include "common/json/json.h"
 
-struct json_text;
-
 enum key_type { KEY_EC_P256, KEY_EC_P384, KEY_RSA_2048, KEY_RSA_3072, KEY_RSA_4096, KEY_ED25519 };
 #define KEY_TYPES (KEY_ED25519 + 1)
 extern const char *const key_type_texts[KEY_TYPES]; /* "ec-p256" ... */
@@ -48,7 +46,6 @@ void spec_done(struct spec *s);               /* frees its members */
 char *spec_identity(const struct spec *s); /* new */
 struct spec *spec_parse(const char *identity);
 bool spec_same(const struct spec *a, const struct spec *b);
-bool spec_parameter(const struct spec *s, const char *name, struct json_text *ret_value); /* borrowed; false: none */
 bool spec_is_read(const struct spec *s);                  /* a GET of its path is what gives it */
 bool spec_gives_token(const struct spec *s);              /* auth/MOUNT/login, and what makes tokens: nobody gets any */
 bool spec_verb_is(const struct spec *s, const char *verb); /* MOUNT/.../VERB/ROLE */

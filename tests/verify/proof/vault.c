@@ -68,7 +68,6 @@ static void use_spec(void)
         make_requests(&s, &c);
         spec_identity(&s);
         spec_same(&s, &s);
-        spec_parameter(&s, any_text(), &(struct json_text){0});
         spec_is_read(&s);
         spec_gives_token(&s);
         spec_verb_is(&s, any_text());
