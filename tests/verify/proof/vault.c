@@ -9,7 +9,6 @@
 #include "agent/vault/write_rule.h"
 #include "common/clock.h"
 #include "common/http/client/http_client.h"
-#include "common/json/json_text.h"
 #include "common/secret.h"
 #include "tests/verify/proof/contracts.h"
 
