@@ -109,6 +109,15 @@ def test_one_agent_is_found_and_several_are_listed(host):
 
 
 @pytest.mark.root
+@pytest.mark.parametrize("shared", ["/run", "/run/app/shared"])
+def test_agent_is_found_in_the_subdirectory_of_a_shared_state_dir(host, shared):
+    directory = host.root / shared[1:]
+    (directory / "lock").mkdir(parents=True)  # A real /run has this directory.
+    agent = host.agent(f'state_dir = "{shared}"\n' + template("out", host.value("a")), isolated=True).start()
+    assert (directory / "leasekeeper-state/operator.sock").exists() and host.found_pid() == agent.process.pid
+
+
+@pytest.mark.root
 def test_socket_is_named_only_beside_another_agent(host):
     (host.root / "run/link").symlink_to("leasekeeper")
     first = host.agent(isolated=True).start()
