@@ -434,6 +434,16 @@ static bool is_ours(const char *entry)
                strncmp(entry, "WATCHDOG_PID=", 13) == 0;
 }
 
+/* The caller's Vault token is often an administrator's. The proxy's placeholder is not a token. */
+static bool is_token(const char *entry)
+{
+        const char *value = strchr(entry, '=');
+
+        if (!is_entry_of(entry, "VAULT_TOKEN") && !is_entry_of(entry, "BAO_TOKEN"))
+                return false;
+        return value[1] && strcmp(value + 1, "leasekeeper-placeholder") != 0;
+}
+
 static void add_to(const char ***list, size_t *len, const char *entry)
 {
         *list = mem_resize(*list, *len + 1, sizeof(**list));
@@ -446,7 +456,7 @@ const char **exec_env_list(const struct exec_env *env, char *const *inherited)
         size_t len = 0;
 
         for (; inherited && *inherited; inherited++) {
-                if (!is_ours(*inherited) && !is_given(env, *inherited))
+                if (!is_ours(*inherited) && !is_token(*inherited) && !is_given(env, *inherited))
                         add_to(&list, &len, *inherited);
         }
         for (size_t i = 0; i <= env->len; i++) {
@@ -480,14 +490,11 @@ void exec_env_note_inherited(const struct exec_env *env, char *const *inherited)
         for (; inherited && *inherited; inherited++) {
                 const char *entry = *inherited, *secret = implicit_giver(env, entry);
                 int len = (int)strcspn(entry, "=");
-                bool is_token = (is_entry_of(entry, "VAULT_TOKEN") || is_entry_of(entry, "BAO_TOKEN")) &&
-                                entry[len + 1] && strcmp(entry + len + 1, "leasekeeper-placeholder") != 0;
 
                 if (secret)
                         ctl_note("-env-all %s replaces the inherited variable %.*s; use -env to choose the names",
                                  secret, len, entry);
-                else if (is_token && !is_given(env, entry))
-                        ctl_note("%s inherits %.*s; unset it unless the program needs that token",
-                                 env->options->command[0], len, entry);
+                else if (is_token(entry) && !is_given(env, entry))
+                        ctl_note("%s does not inherit %.*s", env->options->command[0], len, entry);
         }
 }

@@ -270,8 +270,8 @@ def test_inherited_token_and_replaced_variable_are_noted_only_on_a_terminal(shel
 
     risky = "VAULT_TOKEN=hvs.one BAO_TOKEN=s.two USERNAME=three"
     assert notes(risky, "-env-all db") == [
-        "leasekeeper: echo inherits VAULT_TOKEN; unset it unless the program needs that token",
-        "leasekeeper: echo inherits BAO_TOKEN; unset it unless the program needs that token",
+        "leasekeeper: echo does not inherit VAULT_TOKEN",
+        "leasekeeper: echo does not inherit BAO_TOKEN",
         "leasekeeper: -env-all db replaces the inherited variable USERNAME; use -env to choose the names"]
     assert notes(risky, "-env-all db", "-c") == []  # Without job control, as under ssh -t, a program may be reading the terminal.
     assert notes(risky, "-pristine -env-all db") == []
@@ -279,6 +279,15 @@ def test_inherited_token_and_replaced_variable_are_noted_only_on_a_terminal(shel
     assert notes("VAULT_TOKEN=leasekeeper-placeholder BAO_TOKEN= VAULT_TOKEN_FILE=x USERNAMES=x", "-env-all db") == []
     job = shell.start(command(risky, "-env-all db"))
     assert (job.popen.wait(60), job.log_text()) == (0, "started\n")
+
+
+def test_program_inherits_no_vault_token(shell):
+    shell.write("show.sh", 'echo "${VAULT_TOKEN-none} ${BAO_TOKEN-none} ${VAULT_TOKEN_FILE-none}"')
+    for variables, program, shown in (
+            ("VAULT_TOKEN=hvs.one BAO_TOKEN=s.two VAULT_TOKEN_FILE=x", "sh show.sh", "none none x"),
+            ("VAULT_TOKEN=leasekeeper-placeholder BAO_TOKEN=s.two", "sh show.sh", "leasekeeper-placeholder none none"),
+            ("VAULT_TOKEN=hvs.one T=hvs.one", "sh -c 'VAULT_TOKEN=$T exec sh show.sh'", "hvs.one none none")):
+        assert outcome(shell, f"env {variables} leasekeeper exec -env-all db -- {program}") == (0, shown + "\n")
 
 
 @pytest.mark.parametrize(("before", "script"), [
@@ -289,7 +298,7 @@ def test_inherited_token_and_replaced_variable_are_noted_only_on_a_terminal(shel
 def test_note_neither_enters_captured_output_nor_suspends_a_job(shell, before, script):
     terminal = Terminal(shell, *before.split(), script.format("env VAULT_TOKEN=hvs.one leasekeeper exec -env-all db -- echo started"))
     terminal.read_until(b"started")
-    assert terminal.end() == 0 and b"inherits" not in terminal.said
+    assert terminal.end() == 0 and b"inherit" not in terminal.said
 
 
 @pytest.mark.root
