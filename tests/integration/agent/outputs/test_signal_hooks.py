@@ -75,7 +75,8 @@ def test_server_gets_its_signal_after_a_step_of_the_clock(agent, start_server, k
 def test_file_that_names_the_agent_fails_the_hook(agent, target):
     launch(agent).wait_log("No such file")
     pid = agent.process.pid
-    (agent.dir / "server.pid").write_text(str(pid) if target == "agent itself" else Path(f"/proc/{pid}/task/{pid}/children").read_text())
+    helper = Path(f"/proc/{pid}/task/{pid}/children").read_text()
+    (agent.dir / "server.pid").write_text(str(pid) if target == "agent itself" else helper)
     agent.wait_log(f"is the {target}; ")
     assert "shareProcessNamespace" in agent.log()
 
