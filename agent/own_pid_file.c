@@ -8,10 +8,10 @@
 
 #include "common/clock.h"
 #include "common/fs/fs.h"
+#include "common/fs/pid_file.h"
 #include "common/log.h"
 #include "common/loop/loop.h"
 #include "common/mem.h"
-#include "common/sys/pid_file.h"
 #include "common/sys/proc_stat.h"
 
 #define RETRY_USEC USEC_PER_SEC

@@ -1,6 +1,6 @@
-/* common/sys/pid_file.h: reads a PID file, and decides whether the process that it names is the one that it was written for. */
-#ifndef COMMON_SYS_PID_FILE_H
-#define COMMON_SYS_PID_FILE_H
+/* common/fs/pid_file.h: reads a PID file, and decides whether the process that it names is the one that it was written for. */
+#ifndef COMMON_FS_PID_FILE_H
+#define COMMON_FS_PID_FILE_H
 
 #include <stdint.h>
 #include <sys/types.h>

@@ -1,5 +1,5 @@
-/* common/sys/pid_file.c: see pid_file.h. */
-#include "common/sys/pid_file.h"
+/* common/fs/pid_file.c: see pid_file.h. */
+#include "common/fs/pid_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
