@@ -190,7 +190,7 @@ SETUPS = {
     "listener-on-all-addresses": Setup(Host.get, False, 3, ("listener 0.0.0.0:PORT", "stay closed"),
                                        FORCE + listener(address="0.0.0.0")),
     "listener-with-tls": Setup(lambda host: host.get(tls=True), False, 3, (PORT, "stay closed"), FORCE + listener(TLS)),
-    "socket-mode": Setup(excludes_the_group, False, 3, ("listener SOCKET", "from 0755 to 0660"),
+    "socket-mode": Setup(excludes_the_group, True, 3, ('proxy "api_proxy"', "only to secrets engines"),
                          FORCE + 'listener "unix" {\n address = "SOCKET"\n tls_disable = true\n}\n'),
 }
 
