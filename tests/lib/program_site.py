@@ -95,8 +95,10 @@ class Site:
         self.programs.append(Process("exec", command(self.agent.socket, "exec", *words), log, base_env()))
         return self.programs[-1]
 
-    def program(self, *options, script="", name="seen"):
-        """Start a program, and wait until the agent knows which versions it has."""
+    def program(self, *options, script="", name="seen", is_declared=True):
+        """Start a service, and wait until the agent knows which versions it has. With is_declared false, it counts as a job."""
+        if is_declared and not {"-on-change", "-keep"} & set(options):
+            options = ("-on-change", "restart", *options)
         acknowledged = self.acknowledgements()
         process = self.execute(*options, "--", "sh", "-c", PROGRAM.format(script=script), os.fspath(self.agent.dir / name))
         process.wait_for("the program to start", lambda: self.seen(name) and self.acknowledgements() > acknowledged)

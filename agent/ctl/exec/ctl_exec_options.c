@@ -2,7 +2,9 @@
 #include "agent/ctl/exec/ctl_exec.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "agent/ctl/ctl.h"
 #include "common/clock.h"
@@ -45,7 +47,7 @@ const struct ctl_option ctl_exec_options[] = {
         {"overlap", "CHECK", OVERLAP,
          "with -relay, stop the old process only when a new one passes CHECK: /PATH or HOST/PATH responds with 2xx, or "
          "port"},
-        {"on-change", "ACTION", ON_CHANGE, "restart (default), signal:NAME or ignore"},
+        {"on-change", "ACTION", ON_CHANGE, "restart (the default for a service), signal:NAME or ignore"},
         {"keep", NULL, KEEP,
          "keep the secrets valid until PROGRAM exits, within their keep_limit; -on-change then defaults to ignore"},
         {"start-timeout", "DURATION", START_TIMEOUT, "exit with 1 if the secrets do not arrive in time"},
@@ -284,8 +286,27 @@ static int read_value(struct exec_options *o, int which, const char *value, char
         }
 }
 
+/* Whatever a service starts inherits NOTIFY_SOCKET, as the jobs of a scheduler do. */
+static bool is_notify_unit(void)
+{
+        const char *text = getenv("SYSTEMD_EXEC_PID");
+        uint64_t pid;
+
+        if (!getenv("NOTIFY_SOCKET"))
+                return false;
+        return !text || (parse_u64(text, strlen(text), INT32_MAX, &pid) == 0 && pid == (uint64_t)getpid());
+}
+
+static bool is_restart_option(int option)
+{
+        return option == LISTEN || option == PASS_SOCKETS || option == RESTART_DELAY || option == RESTART_SIGNAL ||
+               option == KILL_AFTER;
+}
+
 int exec_options_read(char *const *args, struct exec_options *ret, char **ret_error)
 {
+        bool is_service = is_notify_unit();
+
         *ret = (struct exec_options){
                 .kill_after_usec = KILL_AFTER_USEC, .restart_signo = SIGTERM, .restart_delay_usec = RESTART_DELAY_USEC};
         while (*args && strcmp(*args, "--") != 0) {
@@ -298,11 +319,13 @@ int exec_options_read(char *const *args, struct exec_options *ret, char **ret_er
                         return refuse(ret_error, mem_printf("exec has no option %s; put -- before the program", *args));
                 if (read_value(ret, option, value, ret_error) < 0)
                         return -EINVAL;
+                is_service = is_service || is_restart_option(option);
         }
         if (!args[0] || !args[1])
                 return refuse(ret_error, mem_strdup("exec requires -- followed by a program"));
         if (ret->wants_len == 0)
                 return refuse(ret_error, mem_strdup("exec requires at least one -env, -env-all or -env-format"));
+        ret->may_be_job = ret->on_change == EXEC_UNSET && !ret->keeps && !is_service;
         if (ret->on_change == EXEC_UNSET)
                 ret->on_change = ret->keeps ? EXEC_IGNORE : EXEC_RESTART;
         ret->command = args + 1;

@@ -7,11 +7,13 @@
 #define RETRY_MAX_USEC    (60 * USEC_PER_SEC)
 #define PATIENCE_USEC     (30 * USEC_PER_SEC)
 #define PATIENCE_MAX_USEC (300 * USEC_PER_SEC)
+#define PORT_USEC         USEC_PER_SEC       /* How often a job with a pending change is checked for a port. */
 #define HELD_USEC         (2 * USEC_PER_SEC) /* How long the old process keeps its connections while new ones wait. */
 
-struct exec_switch exec_switch_init(enum exec_mode mode, uint64_t kill_after_usec)
+struct exec_switch exec_switch_init(enum exec_mode mode, enum exec_kind kind, uint64_t kill_after_usec)
 {
         return (struct exec_switch){.mode = mode,
+                                    .kind = kind,
                                     .kill_after_usec = kill_after_usec,
                                     .patience_usec = PATIENCE_USEC,
                                     .change_usec = USEC_NEVER,
@@ -151,6 +153,8 @@ static enum exec_step next_of_check(struct exec_switch *s, const struct exec_fac
 {
         if (s->active == ACTIVE_STARTING && f->readiness != EXEC_CLOSED) {
                 s->active = ACTIVE_SERVING;
+                if (s->mode != EXEC_MODE_RESTART) /* It has opened the port of -relay. */
+                        s->kind = EXEC_SERVICE;
                 return EXEC_SERVE;
         }
         if (f->readiness == EXEC_READY) {
@@ -197,9 +201,37 @@ static enum exec_step replace(struct exec_switch *s, const struct exec_facts *f,
         return EXEC_START_SPARE;
 }
 
+/* The program may be a server that is still starting, so the search for its port is repeated, and once more before it is stopped. */
+static enum exec_step next_of_job(struct exec_switch *s, const struct exec_facts *f, uint64_t now)
+{
+        bool is_due = is_replacement_due(s, f, now), can_finish, must_end;
+
+        if (!f->has_news)
+                return EXEC_WAIT;
+        can_finish = !f->is_refused && !has_passed(s, f->old_end_usec, now);
+        must_end = is_due && !can_finish;
+        if (has_passed(s, s->port_usec, now) || (must_end && s->port_usec != now + PORT_USEC)) {
+                s->port_usec = now + PORT_USEC;
+                return EXEC_FIND_PORT;
+        }
+        if (must_end) {
+                s->kind = EXEC_JOB_ENDED;
+                drain(s, false, now);
+                return EXEC_END_JOB;
+        }
+        if (!can_finish || s->kind == EXEC_JOB_FINISHING)
+                return EXEC_WAIT;
+        s->kind = EXEC_JOB_FINISHING;
+        return EXEC_LET_FINISH;
+}
+
 enum exec_step exec_switch_next(struct exec_switch *s, const struct exec_facts *f, uint64_t now_usec)
 {
         s->due_usec = USEC_NEVER;
+        if (s->kind == EXEC_JOB_ENDED)
+                return s->spare == SPARE_NONE ? EXEC_WAIT : next_of_leaving(s, f, now_usec);
+        if (f->has_port)
+                s->kind = EXEC_SERVICE;
         if (s->active == ACTIVE_PAUSED && !must_leave(f)) {
                 s->active = ACTIVE_SERVING;
                 return EXEC_SERVE;
@@ -225,11 +257,15 @@ enum exec_step exec_switch_next(struct exec_switch *s, const struct exec_facts *
                 if (step != EXEC_WAIT)
                         return step;
         }
+        if (s->kind != EXEC_SERVICE && !f->is_stopping)
+                return next_of_job(s, f, now_usec);
         return is_replacement_due(s, f, now_usec) ? replace(s, f, now_usec) : EXEC_WAIT;
 }
 
 /* Without -relay, a lease that is replaced after a stop gets only its grace period. */
 bool exec_switch_needs_holds(const struct exec_switch *s, bool is_stopping)
 {
-        return (s->spare != SPARE_NONE || s->failures > 0) && !(s->mode == EXEC_MODE_RESTART && is_stopping);
+        if (s->mode == EXEC_MODE_RESTART && is_stopping)
+                return false;
+        return s->spare != SPARE_NONE || s->failures > 0 || s->kind == EXEC_JOB_FINISHING;
 }

@@ -31,6 +31,12 @@ struct exec_facts {
         bool has_news;    /* A variable has changed since the last start. */
         bool is_refused;  /* The agent no longer keeps a lease of the active process. */
         bool is_spare_refused; /* The same for the spare. */
+        bool has_port;         /* The result of the last EXEC_FIND_PORT. */
+        /*
+         * When the first of the old values that have changed stops working. It is USEC_NEVER if each of them has a lease, whose end
+         * shows as a refusal, and 0 if one has ended or is neither a lease nor a certificate.
+         */
+        uint64_t old_end_usec;
         uint64_t delay_usec; /* How long changes are collected. */
         enum exec_readiness readiness;
         enum { EXEC_GONE, EXEC_RUNNING, EXEC_EXITED /* Its process group is not empty yet. */ } spare;
@@ -53,6 +59,9 @@ enum exec_step {
         EXEC_PAUSE,       /* The active process is losing its lease while a spare remains, so connections wait. */
         EXEC_HOLD,        /* Make the active process the spare. Connections wait for the next EXEC_START. */
         EXEC_FALL_BACK,   /* The same, because an overlap would outlast the old lease. */
+        EXEC_FIND_PORT,   /* Check whether the program listens on a port, which makes it a service. */
+        EXEC_LET_FINISH,  /* A job may finish with its old secrets, so their leases need holds. */
+        EXEC_END_JOB,     /* Those secrets end, so make the job the spare, and stop. */
         EXEC_STOP_SPARE,  /* Signal the predecessor. */
         EXEC_KILL_SPARE,
         EXEC_RETIRE,  /* A predecessor that was switched away from is gone, so its leases can be revoked. */
@@ -61,11 +70,20 @@ enum exec_step {
         EXEC_NOTIFY,  /* Signal a change or ignore it. Without an acknowledgement, the old lease gets its grace period. */
 };
 
+/* Only a service is ever started twice. Any other program counts as a job until it opens a port. */
+enum exec_kind {
+        EXEC_SERVICE,
+        EXEC_JOB,
+        EXEC_JOB_FINISHING, /* after EXEC_LET_FINISH */
+        EXEC_JOB_ENDED,     /* after EXEC_END_JOB */
+};
+
 /* Only exec_switch_next() changes these fields. */
 struct exec_switch {
         enum exec_mode mode;
         uint64_t kill_after_usec;
 
+        enum exec_kind kind;
         enum { ACTIVE_NONE, ACTIVE_STARTING, ACTIVE_SERVING, ACTIVE_PAUSED } active;
         enum { SPARE_NONE, SPARE_STARTING, SPARE_DRAINING, SPARE_STOPPING } spare;
         bool has_successor; /* The active process has taken over from the spare. */
@@ -77,10 +95,11 @@ struct exec_switch {
         uint64_t start_usec;    /* when the checked process started */
         uint64_t patience_usec; /* How long a process may take to become ready. */
         uint64_t spare_usec;    /* when draining ends, or a stopping spare is killed */
+        uint64_t port_usec;     /* when the next EXEC_FIND_PORT is due */
         uint64_t change_usec, retry_usec, due_usec; /* USEC_NEVER: not pending */
 };
 
-struct exec_switch exec_switch_init(enum exec_mode mode, uint64_t kill_after_usec);
+struct exec_switch exec_switch_init(enum exec_mode mode, enum exec_kind kind, uint64_t kill_after_usec);
 /* Returns the next step, and records it as taken. Take it, update the facts, and call again until the result is EXEC_WAIT. */
 enum exec_step exec_switch_next(struct exec_switch *s, const struct exec_facts *f, uint64_t now_usec);
 bool exec_switch_needs_holds(const struct exec_switch *s, bool is_stopping); /* on the replaced leases that are in use */

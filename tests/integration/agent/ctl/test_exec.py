@@ -511,7 +511,7 @@ def test_formatted_url_reaches_only_the_program(shell):
 
 def test_oversized_environment_does_not_stop_the_program(shell):
     # The kernel's limit is a quarter of the stack size.
-    command = f'prlimit --stack={1 << 20} leasekeeper exec -env-all dbinfo -- sh -c "{SERVICE}"'
+    command = f'prlimit --stack={1 << 20} leasekeeper exec -on-change restart -env-all dbinfo -- sh -c "{SERVICE}"'
     refusal = "leasekeeper: dbinfo: the environment would exceed the limit of 262144 bytes"
     process = shell.start(command)
     wait_for_line(process, "started")

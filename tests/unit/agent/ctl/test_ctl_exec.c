@@ -28,6 +28,7 @@
 #include "tests/unit/support/support_wait.h"
 
 #define ARGS_MAX 16
+#define RESTART  "-on-change=restart" /* A shell has no port, so it must be declared a service. */
 /* Says who it is and lives until SIGTERM; a HUP is said, too. */
 #define SERVICE "trap 'echo hup' HUP; trap 'echo bye; exit 7' TERM; echo \"user $U\"; while :; do sleep 0.05; done"
 
@@ -72,6 +73,54 @@ static void options_are_read(void **state)
         assert_int_equal(o.kill_after_usec, 5 * USEC_PER_SEC);
         assert_true(o.is_pristine);
         exec_options_done(&o);
+}
+
+static bool may_be_job(const char *option)
+{
+        struct exec_options o;
+        char *error = NULL;
+        bool result;
+
+        assert_int_equal(READ(&o, &error, option, "-env-all", "db", "--", "ls"), 0);
+        result = o.may_be_job;
+        exec_options_done(&o);
+        return result;
+}
+
+static void options_for_restarts_declare_a_service(void **state)
+{
+        static const char *const declarations[] = {RESTART,
+                                                   "-listen=127.0.0.1:80",
+                                                   "-pass-sockets",
+                                                   "-restart-delay=2s",
+                                                   "-restart-signal=TERM",
+                                                   "-kill-after=30s",
+                                                   "-keep",
+                                                   "-on-change=ignore"};
+        static const char *const others[] = {"-pristine", "-start-timeout=1m", "-no-kill-group",
+                                             "-relay=P=127.0.0.1:80"};
+
+        (void)state;
+        for (size_t i = 0; i < array_len(declarations); i++)
+                assert_false(may_be_job(declarations[i]));
+        for (size_t i = 0; i < array_len(others); i++)
+                assert_true(may_be_job(others[i]));
+}
+
+static void notify_socket_declares_only_the_units_own_process(void **state)
+{
+        cleanup_free char *pid = mem_printf("%d", (int)getpid());
+
+        (void)state;
+        setenv("SYSTEMD_EXEC_PID", pid, 1);
+        assert_true(may_be_job("-pristine"));
+        setenv("NOTIFY_SOCKET", "/none", 1);
+        assert_false(may_be_job("-pristine"));
+        setenv("SYSTEMD_EXEC_PID", "2000000000", 1);
+        assert_true(may_be_job("-pristine"));
+        unsetenv("SYSTEMD_EXEC_PID"); /* as before systemd 248 */
+        assert_false(may_be_job("-pristine"));
+        unsetenv("NOTIFY_SOCKET");
 }
 
 #define assert_refused(text, ...)                                                                                      \
@@ -868,7 +917,7 @@ static void changes_that_come_together_are_one_restart(void **state)
         add_db(w);
         world_add(w, "kv", "kv/notes", getuid());
         world_publish(w, "kv", "{\"x\":\"1\"}", 0);
-        BEGIN(w, &r, "-env", "U=db.username", "-env-all", "kv", "--", "sh", "-c", SERVICE);
+        BEGIN(w, &r, RESTART, "-env", "U=db.username", "-env-all", "kv", "--", "sh", "-c", SERVICE);
         wait_for_text(w, &r, "user u1\n");
         wait_for_acks(w, 2);
         world_publish(w, "kv", "{\"x\":\"2\"}", 0);
@@ -909,7 +958,7 @@ static void short_grace_period_shortens_the_wait_for_further_changes(void **stat
 
         add_db(w);
         w->secrets[0].grace_usec = 30 * USEC_PER_SEC; /* the default, which the short lease reduces */
-        BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
+        BEGIN(w, &r, RESTART, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
         wait_for_text(w, &r, "user u1\n");
         publish_short_lease(w, "{\"username\":\"u2\"}");
         assert_int_equal(wait_for_timer(w), USEC_PER_SEC / 4);
@@ -928,7 +977,7 @@ static void equal_content_restarts_nothing(void **state)
         struct run r;
 
         add_db(w);
-        BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
+        BEGIN(w, &r, RESTART, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
         wait_for_text(w, &r, "user u1\n");
         store_lose(w->store, store_find(w->store, "db"), LOSS_ENDED, "the lease has ended");
         wait_for_note(w, &r, "waiting for the next version");
@@ -956,7 +1005,7 @@ static void a_version_that_does_not_fit_is_rejected_and_the_program_goes_on(void
         struct run r;
 
         add_db(w);
-        BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
+        BEGIN(w, &r, RESTART, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
         wait_for_text(w, &r, "user u1\n");
         world_publish(w, "db", "{\"user\":\"u2\"}", 60);
         for (uint64_t end = clock_monotonic_usec() + GIVE_UP_USEC; !w->rejected && clock_monotonic_usec() < end;)
@@ -1026,7 +1075,7 @@ static void a_stop_during_a_restart_starts_nothing_anew(void **state)
 
         add_db(w);
         setenv("GO", go, 1);
-        BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c",
+        BEGIN(w, &r, RESTART, "-env", "U=db.username", "--", "sh", "-c",
               "trap 'echo bye; while [ ! -e $GO ]; do sleep 0.05; done; exit 7' TERM; echo \"user $U\"; while :; do "
               "sleep "
               "0.05; done");
@@ -1185,7 +1234,7 @@ static void lease_that_is_replaced_after_a_stop_is_held_only_under_relay(void **
         world_publish(w, "kv", "{\"x\":\"1\"}", 0);
         add_db(w);
         old = store_last_number(store_find(w->store, "db"));
-        BEGIN(w, &r, "-env-all", "kv", "-env", "U=db.username", "--", "sh", "-c", drains);
+        BEGIN(w, &r, RESTART, "-env-all", "kv", "-env", "U=db.username", "--", "sh", "-c", drains);
         wait_for_text(w, &r, "user u1\n");
         wait_for_acks(w, 2);
         world_publish(w, "kv", "{\"x\":\"2\"}", 0);
@@ -1243,7 +1292,7 @@ static void program_that_finishes_while_the_log_blocks_is_not_run_again(void **s
         struct run r;
 
         add_db(w);
-        BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", "echo $$ $U; [ $U = u2 ] || exec sleep 600");
+        BEGIN(w, &r, RESTART, "-env", "U=db.username", "--", "sh", "-c", "echo $$ $U; [ $U = u2 ] || exec sleep 600");
         wait_for_text(w, &r, " u1\n");
         wait_for_acks(w, 1);
         rotate_db(w);
@@ -1316,6 +1365,42 @@ static void program_that_survives_sigint_and_sigquit_gets_the_restart_signal(voi
         finish_drains(w, &r, "user u1\nINT\nQUIT\nWINCH\nuser u2\n");
 }
 
+/* --- jobs --- */
+
+static void job_finishes_with_its_old_lease(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+        uint64_t old = begin_drains(w, &r, "-no-kill-group");
+
+        rotate_db(w);
+        wait_for_note(w, &r, "letting sh finish");
+        wait_for_hold(w, old, true);
+        pass_time(w, 3600 * USEC_PER_SEC);
+        finish_drains(w, &r, "user u1\n");
+}
+
+static void job_whose_lease_was_lost_exits_with_75(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        add_db(w);
+        BEGIN(w, &r, "-env", "U=db.username", "--", "sh", "-c", SERVICE);
+        wait_for_text(w, &r, "user u1\n");
+        store_lose(w->store, store_find(w->store, "db"), LOSS_ENDED, "the lease has ended");
+        wait_for_note(w, &r, "waiting for the next version");
+        rotate_db(w);
+        (void)wait_for_timer(w);
+        command_clock->now_usec += 2 * USEC_PER_SEC;
+        finish(w, &r);
+        assert_int_equal(r.code, 75);
+        assert_string_equal(buf_text(&r.text[0]), "user u1\nbye\n");
+        assert_non_null(strstr(buf_text(&r.text[1]), "add -on-change restart"));
+        assert_null(strstr(buf_text(&r.text[1]), "told to stop"));
+        run_done(&r);
+}
+
 /* --- the program's process group --- */
 
 /* A start script. Its worker reports SIGTERM but ignores it, and its first line has the worker's process ID. */
@@ -1342,7 +1427,8 @@ static pid_t begin_worker(struct world *w, struct run *r, const char *const *arg
 
 static pid_t begin_script(struct world *w, struct run *r, const char *script)
 {
-        return begin_worker(w, r, (const char *const[]){"-env", "U=db.username", "--", "sh", "-c", script, NULL});
+        return begin_worker(w, r,
+                            (const char *const[]){RESTART, "-env", "U=db.username", "--", "sh", "-c", script, NULL});
 }
 
 static void stop_reaches_the_group_after_the_master_has_exited(void **state)
@@ -1424,9 +1510,9 @@ static void no_kill_group_lets_a_job_outlive_a_restart_and_a_stop(void **state)
         static const char script[] = "if [ $U = u2 ]; then " SERVICE "; fi; " WITH_WORKER("wait");
         struct world *w = *state;
         struct run r;
-        pid_t worker = begin_worker(
-                w, &r,
-                (const char *const[]){"-no-kill-group", "-env", "U=db.username", "--", "sh", "-c", script, NULL});
+        pid_t worker = begin_worker(w, &r,
+                                    (const char *const[]){RESTART, "-no-kill-group", "-env", "U=db.username", "--",
+                                                          "sh", "-c", script, NULL});
 
         assert_int_not_equal(getpgid(worker), getpgid(r.pid));
         wait_for_acks(w, 1);
@@ -1495,6 +1581,8 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(options_are_read),
+                cmocka_unit_test(options_for_restarts_declare_a_service),
+                cmocka_unit_test(notify_socket_declares_only_the_units_own_process),
                 cmocka_unit_test(wrong_options_are_named),
                 cmocka_unit_test(variables_are_named_as_in_environment_files),
                 cmocka_unit_test(what_does_not_fit_an_environment_is_refused),
@@ -1536,6 +1624,8 @@ int main(void)
                 in_both_modes(sigint_during_a_drain_is_final),
                 in_both_modes(second_stop_signal_during_a_drain_is_forwarded),
                 in_both_modes(lease_that_is_replaced_after_a_stop_is_held_only_under_relay),
+                on_a_world(job_finishes_with_its_old_lease),
+                on_a_world(job_whose_lease_was_lost_exits_with_75),
                 in_both_modes(no_second_process_starts_during_a_drain),
                 in_both_modes(program_that_finishes_while_the_log_blocks_is_not_run_again),
                 under_relay(variable_of_a_port_that_stays_closed_is_named),

@@ -1,4 +1,4 @@
-/* tests/unit/agent/ctl/test_ctl_exec_switch.c: the decisions of -relay and -overlap, with model processes on a simulated clock. */
+/* tests/unit/agent/ctl/test_ctl_exec_switch.c: the decisions of exec, with model processes on a simulated clock. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,6 +18,7 @@ struct program {                        /* All times are in seconds. */
         unsigned opens, ready, crashes; /* after its start */
         unsigned drains, exits;         /* after it has become the spare, and after the restart signal */
         unsigned group;                 /* after its exit, until its process group is empty */
+        unsigned listens;               /* on a fixed port of its own, after its start; 0: never */
         bool declines;                  /* It responds with an error until it is ready. */
 };
 
@@ -36,6 +37,7 @@ static struct model {
         struct exec_facts facts, seen; /* seen: at the last EXEC_WAIT */
         struct program next;
         struct process active, spare;
+        enum exec_kind kind; /* at the start */
         unsigned now;
         unsigned count[EXEC_NOTIFY + 1], last[EXEC_NOTIFY + 1]; /* of each step */
 } m;
@@ -62,10 +64,22 @@ static void observe(void)
         m.facts.is_spare_busy = m.now < s->drained_at;
 }
 
+static bool is_service(void)
+{
+        return m.kind == EXEC_SERVICE || m.facts.has_port ||
+               (m.plan.mode != EXEC_MODE_RESTART && m.count[EXEC_SERVE] > 0);
+}
+
+static bool has_opened_port(void)
+{
+        return m.active.program.listens > 0 && m.now - m.active.started >= m.active.program.listens;
+}
+
 static void start(struct process *p)
 {
         assert_false(p->exists || m.spare.exists || m.facts.is_stopping);
         assert_true(m.facts.is_whole);
+        assert_true(m.count[EXEC_START] + m.count[EXEC_START_SPARE] == 1 || is_service());
         *p = (struct process){.exists = true, .program = m.next, .started = m.now, .exits_at = m.now + m.next.crashes};
         m.facts.has_news = m.facts.is_spare_refused = false;
 }
@@ -106,6 +120,14 @@ static void take(enum exec_step step)
                 assert_true(m.plan.mode != EXEC_MODE_OVERLAP || !m.active.has_served || m.facts.is_refused);
                 assert_true(m.facts.is_whole && !m.spare.exists);
                 exchange();
+        } else if (step == EXEC_FIND_PORT) {
+                assert_true(m.facts.has_news && !is_service());
+                m.facts.has_port = has_opened_port();
+        } else if (step == EXEC_END_JOB) {
+                assert_false(is_service() || has_opened_port() || m.facts.is_stopping);
+                assert_true(m.facts.is_refused || m.facts.old_end_usec <= m.now * USEC_PER_SEC);
+                m.facts.is_stopping = true;
+                exchange();
         } else if (step == EXEC_GIVE_UP || step == EXEC_CANCEL || step == EXEC_STOP_SPARE) {
                 signal_spare();
         } else if (step == EXEC_KILL_SPARE) {
@@ -125,7 +147,7 @@ static bool has_changed(const struct exec_facts *a, const struct exec_facts *b)
         return a->is_stopping != b->is_stopping || a->is_whole != b->is_whole || a->has_news != b->has_news ||
                a->is_refused != b->is_refused || a->is_spare_refused != b->is_spare_refused ||
                a->readiness != b->readiness || a->spare != b->spare || a->is_spare_busy != b->is_spare_busy ||
-               a->is_spare_responding != b->is_spare_responding;
+               a->is_spare_responding != b->is_spare_responding || a->old_end_usec != b->old_end_usec;
 }
 
 static void decide(void)
@@ -168,11 +190,18 @@ static unsigned run_until(enum exec_step step)
         return m.now - from;
 }
 
+static void begin_as(enum exec_mode mode, enum exec_kind kind, struct program first)
+{
+        m = (struct model){
+                .plan = exec_switch_init(mode, kind, KILL_AFTER_S * USEC_PER_SEC),
+                .facts = {.is_whole = true, .old_end_usec = USEC_NEVER, .delay_usec = DELAY_S * USEC_PER_SEC},
+                .kind = kind,
+                .next = first};
+}
+
 static void begin(enum exec_mode mode, struct program first)
 {
-        m = (struct model){.plan = exec_switch_init(mode, KILL_AFTER_S * USEC_PER_SEC),
-                           .facts = {.is_whole = true, .delay_usec = DELAY_S * USEC_PER_SEC},
-                           .next = first};
+        begin_as(mode, EXEC_SERVICE, first);
 }
 
 static void rotate(struct program next)
@@ -443,6 +472,112 @@ static void stop_ends_the_spare_and_starts_nothing(void **state)
         (void)state;
 }
 
+/* --- jobs --- */
+
+static const struct program job = {.crashes = NEVER, .exits = 1};
+
+static void run_job_and_rotate(struct program program, uint64_t old_end_usec)
+{
+        begin_as(EXEC_MODE_RESTART, EXEC_JOB, program);
+        run(10);
+        assert_true(m.plan.due_usec == USEC_NEVER);
+        rotate(program);
+        m.facts.old_end_usec = old_end_usec;
+}
+
+static void job_runs_until_its_lease_is_refused(void **state)
+{
+        run_job_and_rotate(job, USEC_NEVER);
+        assert_int_equal(run_until(EXEC_LET_FINISH), 0);
+        run(3600);
+        assert_true(exec_switch_needs_holds(&m.plan, false) && !m.spare.exists);
+        m.facts.is_refused = true;
+        assert_int_equal(run_until(EXEC_STOP_SPARE), 0);
+        run(600);
+        assert_int_equal(m.count[EXEC_LET_FINISH], 1);
+        assert_int_equal(m.count[EXEC_RELEASE], 1);
+        assert_int_equal(m.count[EXEC_DISCARD], 0);
+        (void)state;
+}
+
+static void job_ends_with_a_secret_that_has_no_lease(void **state)
+{
+        struct program stubborn = job;
+
+        stubborn.exits = NEVER;
+        run_job_and_rotate(stubborn, 0);
+        assert_int_equal(run_until(EXEC_END_JOB), DELAY_S);
+        assert_int_equal(run_until(EXEC_KILL_SPARE), KILL_AFTER_S);
+        assert_int_equal(m.count[EXEC_LET_FINISH] + m.count[EXEC_DISCARD], 0);
+        (void)state;
+}
+
+static void job_runs_until_its_certificate_expires(void **state)
+{
+        run_job_and_rotate(job, 500 * USEC_PER_SEC);
+        run_until(EXEC_END_JOB);
+        assert_int_equal(m.now, 500);
+        (void)state;
+}
+
+static void job_keeps_its_lease_while_another_secret_is_lost(void **state)
+{
+        run_job_and_rotate(job, USEC_NEVER);
+        m.facts.is_whole = false;
+        run(600);
+        assert_true(exec_switch_needs_holds(&m.plan, false) && !m.spare.exists);
+        (void)state;
+}
+
+static void job_that_was_told_to_stop_keeps_its_status(void **state)
+{
+        run_job_and_rotate(job, 0);
+        m.facts.is_stopping = true;
+        run(600);
+        assert_int_equal(m.count[EXEC_END_JOB], 0);
+        (void)state;
+}
+
+static void program_is_restarted_once_it_has_opened_a_port(void **state)
+{
+        struct program server = job;
+
+        server.listens = 1;
+        run_job_and_rotate(server, 0);
+        assert_int_equal(run_until(EXEC_HOLD), DELAY_S);
+        server.listens = 40;
+        run_job_and_rotate(server, USEC_NEVER);
+        run_until(EXEC_HOLD);
+        assert_int_equal(m.now, server.listens);
+        run_until(EXEC_START);
+        rotate(server); /* The new process has no port yet. */
+        assert_int_equal(run_until(EXEC_HOLD), DELAY_S);
+        (void)state;
+}
+
+static void port_is_searched_for_just_before_the_stop(void **state)
+{
+        run_job_and_rotate(job, USEC_NEVER);
+        run(5);
+        m.facts.is_refused = true;
+        assert_int_equal(exec_switch_next(&m.plan, &m.facts, m.now * USEC_PER_SEC + 1), EXEC_FIND_PORT);
+        (void)state;
+}
+
+static void port_of_the_relay_makes_a_service(void **state)
+{
+        struct program slow = healthy;
+
+        slow.opens = slow.ready = 20;
+        begin_as(EXEC_MODE_OVERLAP, EXEC_JOB, slow);
+        run(5);
+        rotate(healthy);
+        assert_int_equal(run_until(EXEC_START_SPARE), slow.opens - 5);
+        (void)state;
+}
+
+/* --- random histories --- */
+
 static unsigned pick(unsigned *seed, unsigned below)
 {
         return (unsigned)rand_r(seed) % below;
@@ -499,6 +634,38 @@ static void random_histories_settle(void **state)
         (void)state;
 }
 
+/* The model's assertions check that only a service starts twice, and that a job is stopped only for a reason. */
+static void random_histories_never_repeat_a_job(void **state)
+{
+        for (unsigned first_seed = 1; first_seed <= 500; first_seed++) {
+                unsigned seed = first_seed;
+                struct program first = random_program(&seed);
+
+                first.listens = pick(&seed, 2) * pick(&seed, 200);
+                begin_as(EXEC_MODE_RESTART + pick(&seed, 3), EXEC_JOB, first);
+                for (int i = 0; i < 20; i++) {
+                        unsigned event;
+
+                        run(pick(&seed, 2) ? pick(&seed, 4) : pick(&seed, 100));
+                        event = pick(&seed, 8);
+                        if (event < 4)
+                                rotate(random_program(&seed));
+                        else if (event == 4)
+                                m.facts.is_refused = m.active.exists;
+                        else if (event == 5)
+                                m.facts.old_end_usec = (m.now + pick(&seed, 100)) * USEC_PER_SEC;
+                        else
+                                m.facts.is_whole = event != 6;
+                }
+                rotate(healthy);
+                m.facts.is_whole = true;
+                m.facts.old_end_usec = 0;
+                run(3 * KILL_AFTER_S);
+                assert_true(is_service() || (m.count[EXEC_END_JOB] == 1 && !m.active.exists && !m.spare.exists));
+        }
+        (void)state;
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -520,7 +687,16 @@ int main(void)
                 cmocka_unit_test(first_process_serves_although_its_check_fails),
                 cmocka_unit_test(process_that_never_served_is_not_overlapped),
                 cmocka_unit_test(stop_ends_the_spare_and_starts_nothing),
+                cmocka_unit_test(job_runs_until_its_lease_is_refused),
+                cmocka_unit_test(job_ends_with_a_secret_that_has_no_lease),
+                cmocka_unit_test(job_runs_until_its_certificate_expires),
+                cmocka_unit_test(job_keeps_its_lease_while_another_secret_is_lost),
+                cmocka_unit_test(job_that_was_told_to_stop_keeps_its_status),
+                cmocka_unit_test(program_is_restarted_once_it_has_opened_a_port),
+                cmocka_unit_test(port_is_searched_for_just_before_the_stop),
+                cmocka_unit_test(port_of_the_relay_makes_a_service),
                 cmocka_unit_test(random_histories_settle),
+                cmocka_unit_test(random_histories_never_repeat_a_job),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
