@@ -92,6 +92,7 @@ void keeper_note_cut_off(struct keeper *k, uint64_t version)
 void keeper_note_rotation(struct keeper *k, struct instant now)
 {
         fetch_discard_paused_scan(&k->fetch);
+        life_check_kept(&k->life, now); /* After a leak, the operator revokes first, and then rotates. */
         life_on_request(&k->life, now);
 }
 
