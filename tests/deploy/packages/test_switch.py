@@ -107,6 +107,10 @@ def test_switch_and_way_back(own_box, debs, sandbox, unit):
     host = Host(own_box, sandbox, unit)
     host.expect_new_credentials_from("vault")
 
+    if sandbox != OWN_DIRECTORY:  # Every user can read the file, so the switch would close it. The operator does that first.
+        differs = box.try_sh(host.command(host.prelude + host.check, own_box.vault.token))
+        assert differs.returncode == 3 and "other users lose access" in differs.stdout
+        box.sh(f"""sed -i '/destination/a perms = "0600"' {host.config} && chmod 0600 /run/app/db.env""")
     assert "/run/app/db.env" in host.paste(host.check)
     if sandbox == OWN_DIRECTORY:
         box.sh(f"""echo 'state_dir = "/run/leasekeeper-vault-agent/state"' >>{host.config}""")

@@ -179,6 +179,24 @@ def test_package_upgrade_keeps_configuration_state_and_services(own_box, version
     d.box.sh("systemctl is-enabled leasekeeperd && test -e /etc/leasekeeper/agent.hcl")
 
 
+def test_package_upgrade_waits_for_the_operator_before_it_closes_a_file(own_box, debs):
+    d, path = own_box, "/run/leasekeeper/database"
+    deploy_release(d, "1.4.0")
+    contents = f"{{{{ (secret `{d.stand.names.kv1_path}`).Data.database }}}}"
+    d.box.sh("cat >>/etc/leasekeeper/agent.hcl", f'template {{\n destination = "{path}"\n contents = "{contents}"\n}}\n')
+    d.start()
+    pid = d.box.pid("leasekeeperd")
+    messages = d.box.install(debs, APT_INSTALL)
+    assert path in messages and "other users lose access" in messages and "leasekeeperd.service keeps running" in messages
+    assert d.box.pid("leasekeeperd") == pid and d.box.sh(f"stat -c %a {path}") == "644\n"
+
+    d.box.sh("systemctl restart leasekeeperd")
+    assert d.box.sh(f"stat -c %a {path}") == "640\n"
+    pid = d.box.pid("leasekeeperd")
+    assert "keeps running" not in d.box.install(debs)
+    assert d.box.pid("leasekeeperd") not in (0, pid)
+
+
 def test_package_upgrade_restarts_an_agent_that_uses_variables(own_box, debs):
     d = own_box
     d.box.install(debs)
