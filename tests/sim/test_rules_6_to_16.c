@@ -338,6 +338,18 @@ static void rule_15_looks_up_every_third(void **state)
         (void)state;
 }
 
+static void rule_15_long_lease_is_looked_up_every_twenty_minutes(void **state)
+{
+        struct sim *s = sim_new(.lease_s = 36000);
+
+        sim_run_to(s, 799);
+        assert_int_equal(sim_count(s, LIFE_LOOK_UP), 0);
+        sim_run_to(s, 1201);
+        assert_int_equal(sim_count(s, LIFE_LOOK_UP), 1);
+        sim_free(s);
+        (void)state;
+}
+
 static void rule_15_forbidden_look_up_turns_them_off(void **state)
 {
         struct sim *s = sim_new(.lease_s = 3600);
@@ -471,6 +483,7 @@ int main(void)
                 cmocka_unit_test(rule_13_wall_clock_step_leaves_leases_alone),
                 cmocka_unit_test(rule_13_suspended_machine_wakes_up_to_due_leases),
                 cmocka_unit_test(rule_15_looks_up_every_third),
+                cmocka_unit_test(rule_15_long_lease_is_looked_up_every_twenty_minutes),
                 cmocka_unit_test(rule_15_forbidden_look_up_turns_them_off),
                 cmocka_unit_test(rule_15_look_up_honours_retry_after),
                 cmocka_unit_test(rule_15_reject_asks_at_once),
