@@ -183,3 +183,9 @@ bool exec_dialog_is_idle(const struct exec_dialog *d)
         return !d->is_pinned && !d->awaits_response && !d->is_accepted_early && is_between(&d->frames[EXEC_CLIENT]) &&
                is_between(&d->frames[EXEC_PROGRAM]);
 }
+
+/* The framing stops at HTTP/1.0 and at "Connection: close", so this does not use it. A wrong guess costs only one check. */
+bool exec_frame_is_server_error(const char *bytes, size_t len)
+{
+        return len > STATUS_AT && memcmp(bytes, VERSION, strlen(VERSION)) == 0 && bytes[STATUS_AT] == '5';
+}

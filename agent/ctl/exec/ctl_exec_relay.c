@@ -62,6 +62,8 @@ struct exec_relay {
         TAILQ_HEAD(, link) lines[EXEC_RELAYS_MAX];
         uint64_t redial_usec[EXEC_RELAYS_MAX];
         const struct exec_ports *target; /* NULL: new connections wait in the kernel's queue. */
+        bool is_holding;                 /* They also wait although there is a target. */
+        bool has_seen_error;             /* The target has responded with 5xx. */
         bool is_out_of_sockets;
         uint64_t sweep_usec, warn_usec;
         struct rlimit inherited_limit;
@@ -162,7 +164,12 @@ static bool is_answered(const struct link *l)
 
 static bool is_served(const struct exec_relay *r, size_t port)
 {
-        return r->target && !r->target->is_pending[port];
+        return r->target && !r->is_holding && !r->target->is_pending[port];
+}
+
+static bool leads_to_target(const struct exec_relay *r, const struct link *l)
+{
+        return r->target && r->target->process == l->process;
 }
 
 static void get_in_line(struct exec_relay *r, struct link *l)
@@ -175,7 +182,7 @@ static void get_in_line(struct exec_relay *r, struct link *l)
 /* An idle connection leaves a process that is being replaced. Before the first byte, the client may be waiting for a greeting. */
 static void detach_if_due(struct exec_relay *r, struct link *l)
 {
-        if ((r->target && r->target->process == l->process) || l->has_ended[CLIENT] || l->has_ended[PROGRAM] ||
+        if ((leads_to_target(r, l) && !r->is_holding) || l->has_ended[CLIENT] || l->has_ended[PROGRAM] ||
             !exec_dialog_is_idle(&l->dialog))
                 return;
         forget(r, l, PROGRAM);
@@ -186,7 +193,7 @@ static void detach_if_due(struct exec_relay *r, struct link *l)
 }
 
 /* Bytes leave the source only after the destination has taken them, so a connection needs no buffer. Return: false: it has failed. */
-static bool pump(const struct exec_relay *r, struct link *l, int from)
+static bool pump(struct exec_relay *r, struct link *l, int from)
 {
         static char chunk[CHUNK];
         struct side *s = &l->sides[from];
@@ -214,6 +221,8 @@ static bool pump(const struct exec_relay *r, struct link *l, int from)
                         return from == CLIENT;
                 }
                 exec_dialog_follow(&l->dialog, from, chunk, (size_t)n);
+                if (from == PROGRAM && leads_to_target(r, l) && exec_frame_is_server_error(chunk, (size_t)n))
+                        r->has_seen_error = true;
                 (void)recv(l->fds[from], chunk, (size_t)n, MSG_TRUNC);
                 s->is_readable = n < len || (size_t)len == sizeof(chunk) || s->hides_more;
         }
@@ -374,11 +383,10 @@ uint64_t exec_relay_due_usec(const struct exec_relay *r)
         return due;
 }
 
-void exec_relay_switch(struct exec_relay *r, const struct exec_ports *target)
+static void reroute(struct exec_relay *r)
 {
         struct link *next;
 
-        r->target = target;
         for (struct link *l = LIST_FIRST(&r->links); l; l = next) {
                 next = LIST_NEXT(l, entry);
                 if (l->state == LINK_WAITING)
@@ -386,6 +394,29 @@ void exec_relay_switch(struct exec_relay *r, const struct exec_ports *target)
                 else
                         serve(r, l);
         }
+}
+
+void exec_relay_switch(struct exec_relay *r, const struct exec_ports *target)
+{
+        r->target = target;
+        r->is_holding = r->has_seen_error = false;
+        reroute(r);
+}
+
+void exec_relay_hold(struct exec_relay *r, bool is_holding)
+{
+        if (is_holding == r->is_holding)
+                return;
+        r->is_holding = is_holding;
+        reroute(r);
+}
+
+bool exec_relay_take_error(struct exec_relay *r)
+{
+        bool has_seen_error = r->has_seen_error;
+
+        r->has_seen_error = false;
+        return has_seen_error;
 }
 
 static bool is_open_to(const struct link *l, const struct exec_ports *of)

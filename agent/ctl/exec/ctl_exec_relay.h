@@ -5,6 +5,7 @@
 #include <poll.h>
 
 #include "agent/ctl/exec/ctl_exec.h"
+#include "agent/ctl/exec/ctl_exec_recovery.h"
 #include "agent/ctl/exec/ctl_exec_switch.h"
 
 /* --- ctl_exec_ports.c --- */
@@ -33,6 +34,8 @@ void exec_relay_run(struct exec_relay *r, const struct pollfd *fds, size_t len);
 uint64_t exec_relay_due_usec(const struct exec_relay *r);
 bool exec_relay_is_busy(const struct exec_relay *r, const struct exec_ports *of); /* of NULL: of any process */
 bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of); /* plain HTTP/1 that was not upgraded */
+bool exec_relay_take_error(struct exec_relay *r); /* Whether the target has responded with 5xx since the last call. */
+void exec_relay_hold(struct exec_relay *r, bool is_holding); /* New requests wait. A switch also ends that. */
 void exec_relay_raise_limit(const struct exec_relay *r, bool is_raised);
 
 /* --- ctl_exec_frame.c --- */
@@ -60,6 +63,7 @@ struct exec_dialog {
 
 void exec_dialog_follow(struct exec_dialog *d, int from, const char *bytes, size_t len); /* once for each relayed byte */
 bool exec_dialog_is_idle(const struct exec_dialog *d); /* Every request has been answered in full. */
+bool exec_frame_is_server_error(const char *bytes, size_t len); /* Whether the bytes begin like a response with 5xx. */
 
 /* --- ctl_exec_probe.c --- */
 
@@ -80,5 +84,27 @@ struct exec_probe {
 void exec_probe_start(struct exec_probe *p, const struct sockaddr_in *to);
 void exec_probe_stop(struct exec_probe *p);
 void exec_probe_run(struct exec_probe *p, const char *check); /* Updates readiness. check: as exec_options.overlap */
+
+/* --- ctl_exec_recheck.c --- */
+
+struct exec_recheck {
+        const struct exec_context *context;
+        struct exec_relay *relay;
+        unsigned process; /* The one that is being watched; 0: none. */
+        struct exec_recovery recovery;
+        struct exec_probe probe;
+        bool is_holding;   /* New requests wait, so the successor must start without a delay. */
+        uint64_t due_usec; /* when to call exec_recheck_run() again */
+};
+
+struct exec_recheck exec_recheck_init(const struct exec_context *context, struct exec_relay *relay); /* borrows both */
+/* Call it before the steps of the plan. active: the active process's ports, or NULL during a stop. */
+void exec_recheck_run(struct exec_recheck *c, const struct exec_switch *plan, const struct exec_ports *active);
+
+/* --- ctl_exec_report.c --- */
+
+/* Makes the agent look up the serving process's leases. is_failing: health also reports that the process fails its check. */
+void exec_report_suspect(struct exec_watch *w, bool is_failing);
+bool exec_report_is_outdated(const struct exec_watch *w); /* A lease of the serving process has ended or was replaced. */
 
 #endif

@@ -174,7 +174,7 @@ static bool is_replacement_due(struct exec_switch *s, const struct exec_facts *f
 {
         if (!f->has_news || (!f->is_whole && s->mode != EXEC_MODE_NOTIFY))
                 s->change_usec = USEC_NEVER;
-        else if (s->change_usec == USEC_NEVER)
+        else if (now + f->delay_usec < s->change_usec) /* The delay can shrink while a change waits. */
                 s->change_usec = now + f->delay_usec;
         if (s->active == ACTIVE_PAUSED || has_passed(s, s->change_usec, now))
                 return true;

@@ -1,0 +1,50 @@
+"""An HTTP/1.1 server on $PORT that logs in to the database for each request. It responds with $USERNAME, or with status 500.
+
+Its argument is the database's socket, and it has no handler for SIGTERM. /bug always fails, /slow waits for the file `finish`, and
+/activation responds with $LISTEN_FDS. While the file `maintenance` exists, every request fails; while `stuck` exists, /health waits.
+"""
+
+import http.server
+import os
+import sys
+import time
+from pathlib import Path
+
+import pymysql
+
+with open("starts", "a") as starts:
+    print(os.getpid(), file=starts)
+
+
+def can_log_in():
+    try:
+        pymysql.connect(unix_socket=sys.argv[1], user=os.environ["USERNAME"], password=os.environ["PASSWORD"]).close()
+    except pymysql.Error:
+        return False
+    return True
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self):
+        path = self.path.partition("?")[0]
+        if path == "/health":
+            with open("checks", "a") as checks:
+                print(os.getpid(), file=checks)
+        if path == "/slow":
+            Path("entered").touch()
+        while (path == "/slow" and not Path("finish").exists()) or (path == "/health" and Path("stuck").exists()):
+            time.sleep(0.02)
+        works = path != "/bug" and not Path("maintenance").exists() and can_log_in()
+        body = os.environ.get("LISTEN_FDS" if path == "/activation" else "USERNAME", "") if works else "failed"
+        self.send_response(200 if works else 500)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+    def log_message(self, *_):
+        pass
+
+
+http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()

@@ -1,0 +1,119 @@
+"""A server under leasekeeper exec -overlap whose database user was revoked, and servers that fail for other reasons."""
+
+from pathlib import Path
+
+import pytest
+
+from servers import wait_until
+from test_exec_relay import OVERLAP, Service
+
+FAILED = "failed"
+FIRST_CHECKS = 5  # The passes that make a process ready.
+
+
+class DatabaseService(Service):
+    """database_server.py under leasekeeper exec."""
+
+    def launch(self, *options, **keywords):
+        program = ("/usr/bin/python3", "-B", str(Path(__file__).with_name("database_server.py")), str(self.stand.mariadb.socket))
+        super().launch("-env", "PASSWORD=db.password", *options, program=program, **keywords)
+
+    def settle(self, *options):
+        """Start the server, and return its user once its first check is over. The restart delay would outlast any wait."""
+        user = self.start(*options, "-restart-delay", "5m")
+        wait_until("the first check", lambda: self.checks(0) == FIRST_CHECKS)
+        return user
+
+    def revoke(self):
+        self.stand.vault.write(f"sys/leases/revoke-prefix/{self.stand.names.creds_path}", {"sync": True})
+
+    def wait_for_recovery(self, old):
+        return self.process.wait_for("a working user", lambda: (user := self.get()) not in (old, FAILED) and user)
+
+    def reports(self):
+        return self.stand.agent.process.log_text().count("suspect")
+
+    def health(self):
+        return self.stand.agent.ask("GET", "health").text
+
+
+@pytest.fixture
+def service(stand, tmp_path):
+    service = DatabaseService(stand, tmp_path).start_agent(grace="30m")
+    yield service
+    if service.process:
+        service.process.stop()
+        print(service.process.log_text())
+
+
+def test_server_recovers_from_a_revocation(service):
+    old = service.settle(*OVERLAP)
+    service.revoke()
+    assert service.get() == FAILED
+    service.wait_for_only(service.wait_for_recovery(old))
+    assert (service.stand.mints(), len(service.starts())) == (2, 2)
+
+
+def test_requests_wait_for_the_successor_after_revoke_and_rotate(service):
+    old = service.settle(*OVERLAP)
+    with service.connect() as kept:
+        service.revoke()
+        service.rotate()
+        assert service.get(connection=kept) == FAILED
+        service.wait_for_note("starting a second")
+        new = service.get(connection=kept)
+    assert new not in (old, FAILED)
+    service.wait_for_only(new)
+
+
+def test_restart_without_overlap_skips_its_delay_after_a_lost_lease(service):
+    old = service.start("-restart-delay", "5m")
+    service.revoke()
+    agent = service.stand.agent
+    version = agent.ask("GET", "secrets/db?consumer=other").json()["version"]
+    assert agent.ask("POST", "secrets/db/reject", {"consumer": "other", "version": version, "reason": "suspect"}).status == 202
+    service.wait_for_only(service.wait_for_recovery(old))
+
+
+def test_check_that_hangs_also_reveals_a_revocation(service):
+    service.settle(*OVERLAP)
+    (service.dir / "stuck").touch()
+    service.revoke()
+    assert service.get() == FAILED
+    wait_until("a new user", lambda: service.stand.mints() == 2, 25)  # The check itself times out after 30 s.
+
+
+def test_one_broken_route_costs_one_check(service):
+    user = service.settle(*OVERLAP)
+    assert service.get("/bug") == FAILED
+    wait_until("the repeated check", lambda: service.checks(0) > FIRST_CHECKS)
+    assert service.get() == user
+    assert (service.checks(0), service.reports(), len(service.starts())) == (FIRST_CHECKS + 1, 0, 1)
+
+
+@pytest.mark.slow
+def test_maintenance_degrades_health_until_it_ends_and_restarts_nothing(service):
+    user = service.settle("-overlap", "/health?token=opensesame")
+    (service.dir / "maintenance").touch()
+    assert service.get() == FAILED
+    service.wait_for_note("fails its check of /health (")
+    service.wait_for_state("degraded")
+    assert "a program fails its check" in service.health()
+    assert service.stand.agent.ask("GET", "status").json()["unfinished"] == []
+    (service.dir / "maintenance").unlink()
+    service.wait_for_state("valid")
+    assert (service.get(), service.stand.mints(), len(service.starts())) == (user, 1, 1)
+    assert "opensesame" not in service.process.log_text()
+
+
+@pytest.mark.slow
+def test_requests_stop_waiting_for_a_successor_that_fails_too(service):
+    old = service.settle(*OVERLAP)
+    (service.dir / "maintenance").touch()
+    service.rotate()
+    assert service.get() == FAILED
+    service.wait_for_note("starting a second")
+    assert service.get() == FAILED
+    assert "is not ready" not in service.process.log_text()  # The successor has 30 s, but the request has waited only for 10 s.
+    (service.dir / "maintenance").unlink()
+    service.wait_for_only(service.wait_for_recovery(old))
