@@ -184,6 +184,17 @@ bool exec_dialog_is_idle(const struct exec_dialog *d)
                is_between(&d->frames[EXEC_PROGRAM]);
 }
 
+size_t exec_dialog_status_len(const struct exec_dialog *d, const char *bytes, size_t len)
+{
+        const char *end = memmem(bytes, len, "\r\n", 2);
+
+        if (d->is_pinned || !d->awaits_response || !is_between(&d->frames[EXEC_PROGRAM]))
+                return 0;
+        if (!end || end - bytes <= STATUS_AT || memcmp(bytes, "HTTP/1.1 ", STATUS_AT) != 0 || bytes[STATUS_AT] == '1')
+                return 0;
+        return (size_t)(end - bytes) + 2;
+}
+
 /* The framing stops at HTTP/1.0 and at "Connection: close", so this does not use it. A wrong guess costs only one check. */
 bool exec_frame_is_server_error(const char *bytes, size_t len)
 {

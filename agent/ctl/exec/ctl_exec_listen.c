@@ -81,6 +81,42 @@ static int bind_address(const struct exec_options *o, const struct exec_address 
         return result;
 }
 
+static bool is_same_address(const struct exec_address *a, const struct exec_address *b)
+{
+        if (a->any.sa_family != b->any.sa_family)
+                return false;
+        if (a->any.sa_family == AF_INET)
+                return a->four.sin_port == b->four.sin_port && a->four.sin_addr.s_addr == b->four.sin_addr.s_addr;
+        return a->six.sin6_port == b->six.sin6_port && IN6_ARE_ADDR_EQUAL(&a->six.sin6_addr, &b->six.sin6_addr);
+}
+
+/* Return: the inherited socket that listens on that address, or -1. */
+static int find_inherited(const struct exec_address *a, size_t inherited)
+{
+        for (int fd = EXEC_FIRST_SOCKET; (size_t)(fd - EXEC_FIRST_SOCKET) < inherited; fd++) {
+                struct exec_address bound = {0};
+                socklen_t len = sizeof(bound.six), flag_len = sizeof(int);
+                int is_listening = 0;
+
+                if (getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &is_listening, &flag_len) == 0 && is_listening &&
+                    getsockname(fd, &bound.any, &len) == 0 && is_same_address(a, &bound))
+                        return fd;
+        }
+        return -1;
+}
+
+/* Only the relay may accept from it, so the program gets neither the socket nor the variables that describe it. Return: fd, -errno. */
+static int adopt(int fd)
+{
+        if (fcntl(fd, F_SETFD, FD_CLOEXEC) < 0 || fcntl(fd, F_SETFL, O_NONBLOCK) < 0)
+                return -errno;
+        unsetenv("LISTEN_PID");
+        unsetenv("LISTEN_PIDFDID");
+        unsetenv("LISTEN_FDS");
+        unsetenv("LISTEN_FDNAMES");
+        return fd;
+}
+
 int exec_sockets_open(const struct exec_options *o, struct exec_sockets *s)
 {
         size_t inherited = number_in("LISTEN_PID") == (uint64_t)getpid() ? (size_t)number_in("LISTEN_FDS") : 0;
@@ -94,10 +130,16 @@ int exec_sockets_open(const struct exec_options *o, struct exec_sockets *s)
         /* This needs the option, because a program that is given sockets may no longer use its configured addresses. */
         s->inherited = o->passes_sockets ? inherited : 0;
         for (; s->len < o->addresses_len; s->len++) {
-                int fd = bind_address(o, &o->addresses[s->len]);
+                const struct exec_address *a = &o->addresses[s->len];
+                int unit_fd = find_inherited(a, inherited);
+                int fd = unit_fd < 0 ? bind_address(o, a) : adopt(unit_fd);
 
+                if (fd == -EADDRINUSE && inherited)
+                        return ctl_fail("-relay %s: %s; to use the socket unit's socket, give it ListenStream=%s",
+                                        a->text, strerror(-fd), a->text);
                 if (fd < 0)
-                        return ctl_fail("%s %s: %s", option_name(o), o->addresses[s->len].text, strerror(-fd));
+                        return ctl_fail("%s %s: %s", option_name(o), a->text, strerror(-fd));
+                s->has_unit = s->has_unit || unit_fd >= 0;
                 s->fds = mem_resize(s->fds, s->len + 1, sizeof(*s->fds));
                 s->fds[s->len] = fd;
         }

@@ -27,6 +27,13 @@
 #define DETACHED_USEC (120 * USEC_PER_SEC)
 /* If the program's listen queue is full, the kernel would try again only after a second. */
 #define REDIAL_USEC (10 * USEC_PER_MSEC)
+/*
+ * While the relay winds down, new connections wait for the next run, so both limits are short. A connection that is in use
+ * sends its next request within the first one, and the response tells the client to disconnect.
+ */
+#define WIND_DOWN_IDLE_USEC (500 * USEC_PER_MSEC)
+#define WIND_DOWN_USEC      (2 * USEC_PER_SEC)
+#define CLOSE_FIELD         "Connection: close\r\n"
 
 enum { CLIENT = EXEC_CLIENT, PROGRAM = EXEC_PROGRAM };
 
@@ -65,7 +72,8 @@ struct exec_relay {
         bool is_holding;                 /* They also wait although there is a target. */
         bool has_seen_error;             /* The target has responded with 5xx. */
         bool is_out_of_sockets;
-        uint64_t sweep_usec, warn_usec;
+        uint64_t run_usec, sweep_usec, warn_usec;
+        uint64_t wind_down_usec; /* when that began; 0: it has not */
         struct rlimit inherited_limit;
 };
 
@@ -192,6 +200,33 @@ static void detach_if_due(struct exec_relay *r, struct link *l)
                 get_in_line(r, l);
 }
 
+/*
+ * A client may already be sending its next request when we close a connection, so the last response must announce the end.
+ * Return: as send(), but without the added field.
+ */
+static ssize_t send_last_status(int fd, char *line, size_t len)
+{
+        static char field[] = CLOSE_FIELD;
+        struct iovec parts[] = {{line, len}, {field, strlen(field)}};
+        ssize_t n = sendmsg(fd, &(struct msghdr){.msg_iov = parts, .msg_iovlen = array_len(parts)}, MSG_NOSIGNAL);
+
+        if (n < 0)
+                return n;
+        if ((size_t)n == len + strlen(field))
+                return (ssize_t)len;
+        errno = ENOBUFS; /* There is no buffer for the rest. */
+        return -1;
+}
+
+static ssize_t pass_on(const struct exec_relay *r, const struct link *l, int from, char *bytes, size_t len)
+{
+        size_t status_len = r->wind_down_usec && from == PROGRAM ? exec_dialog_status_len(&l->dialog, bytes, len) : 0;
+
+        if (status_len)
+                return send_last_status(l->fds[CLIENT], bytes, status_len);
+        return send(l->fds[!from], bytes, len, MSG_NOSIGNAL);
+}
+
 /* Bytes leave the source only after the destination has taken them, so a connection needs no buffer. Return: false: it has failed. */
 static bool pump(struct exec_relay *r, struct link *l, int from)
 {
@@ -213,7 +248,7 @@ static bool pump(struct exec_relay *r, struct link *l, int from)
                         (void)shutdown(l->fds[!from], SHUT_WR);
                         break;
                 }
-                n = send(l->fds[!from], chunk, (size_t)len, MSG_NOSIGNAL);
+                n = pass_on(r, l, from, chunk, (size_t)len);
                 if (n < 0 && errno == EAGAIN)
                         break;
                 if (n < 0) { /* A program may answer and close before it has read the request, so its side goes on. */
@@ -340,6 +375,17 @@ static void sweep(struct exec_relay *r, uint64_t now)
         r->sweep_usec = now + SWEEP_USEC;
 }
 
+static void close_idle_links(struct exec_relay *r)
+{
+        struct link *next;
+
+        for (struct link *l = LIST_FIRST(&r->links); l; l = next) {
+                next = LIST_NEXT(l, entry);
+                if (l->state != LINK_WAITING && l->dialog.has_begun && exec_dialog_is_idle(&l->dialog))
+                        link_free(r, l, false);
+        }
+}
+
 void exec_relay_run(struct exec_relay *r, const struct pollfd *fds, size_t len)
 {
         struct epoll_event events[64];
@@ -370,6 +416,19 @@ void exec_relay_run(struct exec_relay *r, const struct pollfd *fds, size_t len)
                 advance_line(r, i, now);
         if (now >= r->sweep_usec)
                 sweep(r, now);
+        if (r->wind_down_usec && now >= r->wind_down_usec + WIND_DOWN_IDLE_USEC)
+                close_idle_links(r);
+        r->run_usec = now;
+}
+
+/* Return: the first limit of the wind-down that the last run has not seen. */
+static uint64_t wind_down_due_usec(const struct exec_relay *r)
+{
+        if (r->wind_down_usec == 0 || r->run_usec >= r->wind_down_usec + WIND_DOWN_USEC)
+                return USEC_NEVER;
+        if (r->run_usec >= r->wind_down_usec + WIND_DOWN_IDLE_USEC)
+                return r->wind_down_usec + WIND_DOWN_USEC;
+        return r->wind_down_usec + WIND_DOWN_IDLE_USEC;
 }
 
 uint64_t exec_relay_due_usec(const struct exec_relay *r)
@@ -380,7 +439,7 @@ uint64_t exec_relay_due_usec(const struct exec_relay *r)
                 if (is_served(r, i) && !TAILQ_EMPTY(&r->lines[i]) && r->redial_usec[i] < due)
                         due = r->redial_usec[i];
         }
-        return due;
+        return wind_down_due_usec(r) < due ? wind_down_due_usec(r) : due;
 }
 
 static void reroute(struct exec_relay *r)
@@ -444,6 +503,24 @@ bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of
                         return true;
         }
         return false;
+}
+
+void exec_relay_wind_down(struct exec_relay *r)
+{
+        r->wind_down_usec = clock_boottime_usec();
+}
+
+bool exec_relay_is_wound_down(const struct exec_relay *r)
+{
+        const struct link *l;
+
+        if (r->run_usec >= r->wind_down_usec + WIND_DOWN_USEC)
+                return true;
+        LIST_FOREACH (l, &r->links, entry) {
+                if (!l->has_ended[PROGRAM])
+                        return false;
+        }
+        return true;
 }
 
 /* Each connection takes two descriptors, so we use the hard limit. The program must get the one that we inherited. */

@@ -36,6 +36,9 @@ bool exec_relay_is_busy(const struct exec_relay *r, const struct exec_ports *of)
 bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of); /* plain HTTP/1 that was not upgraded */
 bool exec_relay_take_error(struct exec_relay *r); /* Whether the target has responded with 5xx since the last call. */
 void exec_relay_hold(struct exec_relay *r, bool is_holding); /* New requests wait. A switch also ends that. */
+/* Lets the open connections end, within a time limit. Close the listening sockets first. */
+void exec_relay_wind_down(struct exec_relay *r);
+bool exec_relay_is_wound_down(const struct exec_relay *r); /* They have ended, or the time is up. */
 void exec_relay_raise_limit(const struct exec_relay *r, bool is_raised);
 
 /* --- ctl_exec_frame.c --- */
@@ -63,6 +66,8 @@ struct exec_dialog {
 
 void exec_dialog_follow(struct exec_dialog *d, int from, const char *bytes, size_t len); /* once for each relayed byte */
 bool exec_dialog_is_idle(const struct exec_dialog *d); /* Every request has been answered in full. */
+/* Return: the length of the status line, if these next bytes of the program begin a final response that we can follow; else 0. */
+size_t exec_dialog_status_len(const struct exec_dialog *d, const char *bytes, size_t len);
 bool exec_frame_is_server_error(const char *bytes, size_t len); /* Whether the bytes begin like a response with 5xx. */
 
 /* --- ctl_exec_probe.c --- */

@@ -31,11 +31,11 @@ class Service:
         self.stand.provision(**role).start_agent(mint_burst=12, grace=grace, db_extra=f"{rule}\n{settings}")
         return self
 
-    def launch(self, *options, prefix=(), host="127.0.0.1", program=("/usr/bin/python3", "-B", str(SERVER))):
+    def launch(self, *options, prefix=(), host="127.0.0.1", program=("/usr/bin/python3", "-B", str(SERVER)), pass_fds=()):
         client = os.path.abspath(f"{bin_dir()}/leasekeeper")
         command = ["env", "-C", str(self.dir), *prefix, client, "-socket", self.stand.agent.socket, "exec",
                    "-env", "USERNAME=db.username", "-restart-delay", "0", "-relay", f"PORT={host}:{self.port}", *options]
-        self.process = Process("exec", [*command, "--", *program], self.dir / "exec.log", base_env())
+        self.process = Process("exec", [*command, "--", *program], self.dir / "exec.log", base_env(), pass_fds)
 
     def start(self, *options, **keywords):
         """Return the user of the first process."""
