@@ -8,7 +8,9 @@ import contextlib
 import copy
 import dataclasses
 import http.client
+import ipaddress
 import json
+import re
 import secrets
 import shlex
 import shutil
@@ -18,6 +20,12 @@ import subprocess
 import sys
 import time
 import urllib.parse
+
+ROOT_NAME = "Leasekeeper demo root"
+
+
+class Refused(Exception):
+    """The reason why this script does not change a site."""
 
 
 class VaultError(Exception):
@@ -127,6 +135,7 @@ class Settings:
     quota_rate: int = 5  # database users in 10 s
     connection: str = "tcp(127.0.0.1:3306)"  # as in a Go DSN: what OpenBao dials
     connection_ca: str = ""  # PEM: TLS to the database, identity checked
+    allows_plaintext: bool = False  # also to a remote database
     database_kind: str = "mariadb"  # or mysql
     dbinfo: dict = dataclasses.field(default_factory=dict)
 
@@ -171,7 +180,7 @@ def provision_root(vault):
         vault.write("sys/auth/approle", {"type": "approle"})
     if "pki/" not in vault.read("sys/mounts")["data"]:
         mount(vault, "pki", "pki", max_lease="87600h")
-        vault.write("pki/root/generate/internal", {"common_name": "Leasekeeper demo root", "ttl": "87600h",
+        vault.write("pki/root/generate/internal", {"common_name": ROOT_NAME, "ttl": "87600h",
                                                    "key_type": "ec", "key_bits": 256})
     vault.write("sys/quotas/config", {"enable_rate_limit_audit_logging": True,
                                       "enable_rate_limit_response_headers": True})
@@ -200,12 +209,29 @@ def provision_pki(vault, names, settings):
         "max_ttl": settings.certificate_max_ttl, "no_store": True})
 
 
+def is_local(connection):
+    """Return whether a Go DSN's address, such as tcp(db:3306), is on Vault's own machine."""
+    if connection.startswith("unix("):
+        return True
+    host = urllib.parse.urlsplit("//" + re.sub(r"^tcp[46]?\((.*)\)$", r"\1", connection)).hostname
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def needs_tls(settings):
+    """Each new password crosses Vault's connection to the database."""
+    return not (settings.allows_plaintext or is_local(settings.connection))
+
+
 def provision_database(vault, names, settings, password):
     """The connection as the user of database_sql(), and the role that makes short-lived users."""
+    options = "?tls=skip-verify" if needs_tls(settings) and not settings.connection_ca else ""  # tls_ca requires TLS by itself.
     mount(vault, names.database_mount, "database")
     vault.write(f"{names.database_mount}/config/notes", {
         "plugin_name": "mysql-database-plugin", "allowed_roles": names.database_role,
-        "connection_url": "{{username}}:{{password}}@" + settings.connection + "/",
+        "connection_url": "{{username}}:{{password}}@" + settings.connection + "/" + options,
         "username": names.database_user, "password": password,
         **({"tls_ca": settings.connection_ca} if settings.connection_ca else {})})
     provision_database_role(vault, names, settings)
@@ -289,6 +315,65 @@ def provision(vault, names, settings, run_sql, schema, policy):
             provision_quota(series, names, settings.quota_rate)
 
 
+def exists(vault, path):
+    status, text = vault.raw("GET", path)
+    if status not in (200, 404):
+        raise VaultError("GET", path, status, text)
+    return status == 200
+
+
+def existing_paths(vault, names):
+    """Return the API paths of the parts of this set that Vault has."""
+    mounts = vault.read("sys/mounts")["data"]
+    own_mounts = (names.database_mount, names.pki_mount, names.kv1_mount, names.kv2_mount)
+    others = (f"sys/quotas/rate-limit/{names.quota}", f"auth/approle/role/{names.role}", f"sys/policies/acl/{names.policy}")
+    return [path for path in others if exists(vault, path)] + [f"sys/mounts/{name}" for name in own_mounts if f"{name}/" in mounts]
+
+
+def has_foreign_root(vault):
+    """Return whether pki/ is mounted with anything but the root of provision_root()."""
+    if "pki/" not in vault.read("sys/mounts")["data"]:
+        return False
+    status, pem = vault.raw("GET", "pki/ca/pem")
+    if status != 200 or not pem.startswith("-----BEGIN CERTIFICATE"):
+        return True
+    store = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    store.load_verify_locations(cadata=pem)
+    return [root["subject"] for root in store.get_ca_certs()] != [((("commonName", ROOT_NAME),),)]
+
+
+def offers_tls(run_sql, kind):
+    if kind == "mariadb":
+        return "YES" in run_sql("SHOW GLOBAL VARIABLES LIKE 'have_ssl';")
+    return "GMT" in run_sql("SHOW GLOBAL STATUS LIKE 'Ssl_server_not_after';")  # MySQL 8.4 has no have_ssl.
+
+
+def check_site(vault, names, settings, run_sql):
+    """Raise Refused if provision() would overwrite something, sign with the site's own CA, or lack TLS. This only reads."""
+    taken = existing_paths(vault, names)
+    if names.database_user in run_sql(f"SELECT User FROM mysql.user WHERE User = '{names.database_user}';"):
+        taken.append(f"the database account {names.database_user}")
+    if taken:
+        raise Refused(f"these exist already: {', '.join(taken)}; for a second set, pass another --prefix")
+    if has_foreign_root(vault):
+        raise Refused("the mount pki/ does not hold this script's root CA, and the script signs with no other; use another Vault")
+    if needs_tls(settings) and not offers_tls(run_sql, settings.database_kind):
+        raise Refused("the database does not offer TLS, so each new password would cross the network unencrypted; "
+                      "enable TLS there, or pass --no-database-tls")
+
+
+def undo(vault, names, run_sql):
+    """Remove what a failed run has created, so that a corrected run passes check_site(). The database and the shared root stay."""
+    run_sql(f"DROP USER IF EXISTS `{names.database_user}`@`%`;")
+    for path in existing_paths(vault, names):
+        vault.call("DELETE", path)
+
+
+def database_ca(dbinfo):
+    """Return the CA with which the application verifies the database's name, or an empty string. Vault cannot skip the name."""
+    return dbinfo.get("ca_cert", "") if dbinfo.get("ssl_mode", "verify_identity") == "verify_identity" else ""
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--address", default="https://127.0.0.1:8200")
@@ -299,6 +384,9 @@ def main():
     parser.add_argument("--max-ttl", default="24h")
     parser.add_argument("--certificate-max-ttl", default="24h")
     parser.add_argument("--connection", default="tcp(127.0.0.1:3306)", help="the database's address, as Vault connects to it")
+    parser.add_argument("--no-database-tls", action="store_true",
+                        help="let Vault send passwords to a remote database unencrypted (default: require TLS, "
+                             "and verify the server if --dbinfo has ca_cert)")
     parser.add_argument("--database-kind", choices=("mariadb", "mysql"), help="default: ask the server for its version")
     parser.add_argument("--dbinfo", required=True, help='JSON for the app: {"host", "port", "database", ...}')
     parser.add_argument("--schema", required=True, help="app/schema.sql")
@@ -311,8 +399,12 @@ def main():
         dbinfo = json.loads(args.dbinfo)
     except ValueError as e:
         parser.error(f"--dbinfo is not valid JSON: {e}")
+    if not isinstance(dbinfo, dict):
+        parser.error("--dbinfo must be a JSON object")
     try:
         provision_from_arguments(args, dbinfo)
+    except Refused as e:
+        sys.exit(f"{parser.prog}: nothing was changed, because {e}")
     except subprocess.CalledProcessError as e:
         sys.exit(f"{parser.prog}: --sql-command ({e.cmd[0]}) failed with exit status {e.returncode}")
     except (OSError, VaultError, http.client.HTTPException) as e:
@@ -333,8 +425,17 @@ def provision_from_arguments(args, dbinfo):
     kind = args.database_kind or ("mariadb" if "MariaDB" in run_sql("SELECT VERSION();") else "mysql")
     settings = Settings(default_ttl=args.default_ttl, max_ttl=args.max_ttl, connection=args.connection, database_kind=kind,
                         certificate_max_ttl=args.certificate_max_ttl, certificate_key_type="any", certificate_key_bits=0,
-                        quota=not args.no_quota, dbinfo=dbinfo)
-    provision(vault, Names(args.prefix), settings, run_sql, schema, policy)
+                        quota=not args.no_quota, dbinfo=dbinfo, allows_plaintext=args.no_database_tls)
+    if needs_tls(settings):
+        settings.connection_ca = database_ca(dbinfo)
+    names = Names(args.prefix)
+    check_site(vault, names, settings, run_sql)
+    try:
+        provision(vault, names, settings, run_sql, schema, policy)
+    except BaseException:
+        with contextlib.suppress(Exception):  # The first error is the one to report. The next run names whatever is left.
+            undo(vault, names, run_sql)
+        raise
 
 
 if __name__ == "__main__":
