@@ -3,7 +3,8 @@
 #
 #     ansible-playbook -i INVENTORY leak.yml -e leaked=db,tls
 #
-# It needs no Vault login, and so cannot end every leak. Its last task lists what is left for you to do in Vault; see LEAKS.md.
+# It needs no Vault login, and so cannot end every leak. It ends with a list of what is left for you to do in Vault; see LEAKS.md.
+# It fails if a static role still has its old password.
 # A host that fails does not keep the others from rotating.
 - name: Replace leaked secrets
   # Without hosts, as after a mistyped -i, Ansible would do nothing and succeed.
@@ -14,6 +15,8 @@
   vars:
     names: "{{ leaked | default('') | split(',') | map('trim') | select | list }}"
     found: "{{ explained.results | map(attribute='json.secrets', default=[]) | flatten }}"
+    # After a rotate-role, the agent may have the new password before this play asks for it. `leasekeeper rotate` has the same limit.
+    fresh_password_seconds: 600
 
   tasks:
     - name: Require an inventory
@@ -62,6 +65,16 @@
         argv: "{{ ['leasekeeper', 'wait', '-strict', '-timeout', leaked_timeout] + names }}"
       changed_when: false
 
+    - name: Look up the static roles again
+      ansible.builtin.uri:
+        unix_socket: /run/leasekeeper/agent.sock
+        url: http://localhost/agent/v1/explain/{{ item.name | urlencode | replace('/', '%2F') }}
+        use_proxy: false
+      loop: "{{ found | selectattr('password_changed_at', 'defined') }}"
+      loop_control:
+        label: "{{ item.name }}"
+      register: reread
+
     # Revoking by prefix is left to you, because it also drops the users of hosts and programs that this run does not reach.
     - name: List what this play has not done
       ansible.builtin.debug:
@@ -91,3 +104,17 @@
       loop: "{{ found }}"
       loop_control:
         label: "{{ item.name }}"
+
+    - name: Require a new password for each static role
+      ansible.builtin.fail:
+        msg: >-
+          The password of {{ item.item.name }} is unchanged since {{ changed_at }}.
+          Run the rotate-role command that is listed above, and repeat the play.
+      vars:
+        changed_at: "{{ (item.json.secrets | selectattr('name', '==', item.item.name) | first).password_changed_at }}"
+      when:
+        - changed_at == item.item.password_changed_at
+        - (now(utc=true).replace(tzinfo=none) - changed_at | to_datetime('%Y-%m-%dT%H:%M:%SZ')).total_seconds() > fresh_password_seconds
+      loop: "{{ reread.results }}"
+      loop_control:
+        label: "{{ item.item.name }}"

@@ -1,5 +1,7 @@
 """Rule 11: the password of a static role, on the real server."""
 
+import datetime
+
 from daemons import policy_text
 from servers import wait_until
 
@@ -34,3 +36,6 @@ secret "fixed" {{
     stand.vault.call("POST", path.replace("/static-creds/", "/rotate-role/"), {})
     wait_until("the new password", lambda: stand.secret("fixed")["data"]["password"] != first["data"]["password"])
     assert stand.secret("fixed")["data"]["password"] == stand.vault.read(path)["data"]["password"]
+    (status,) = [secret for secret in stand.agent.status()["secrets"] if secret["name"] == "fixed"]
+    changed = datetime.datetime.fromisoformat(stand.vault.read(path)["data"]["last_vault_rotation"])
+    assert datetime.datetime.fromisoformat(status["password_changed_at"]) == changed.replace(microsecond=0)
