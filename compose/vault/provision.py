@@ -227,7 +227,8 @@ def needs_tls(settings):
 
 def provision_database(vault, names, settings, password):
     """The connection as the user of database_sql(), and the role that makes short-lived users."""
-    options = "?tls=skip-verify" if needs_tls(settings) and not settings.connection_ca else ""  # tls_ca requires TLS by itself.
+    # tls_ca requires TLS by itself, and OpenBao ignores it if the URL has a tls option.
+    options = "?tls=skip-verify" if needs_tls(settings) and not settings.connection_ca else ""
     mount(vault, names.database_mount, "database")
     vault.write(f"{names.database_mount}/config/notes", {
         "plugin_name": "mysql-database-plugin", "allowed_roles": names.database_role,

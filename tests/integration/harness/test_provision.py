@@ -29,14 +29,16 @@ def run(stand, tmp_path):
             sys.executable, "-B", "compose/vault/provision.py", "--address", bao.address, "--ca-cert", bao.ca_file,
             "--token-file", os.path.join(bao.keys, "root-token"), "--prefix", stand.names.prefix, "--schema", "app/schema.sql",
             "--connection", f"tcp({host}:{database.port})", "--dbinfo", json.dumps({"database": "notes", **dbinfo}),
-            "--policy", tmp_path / "policy.hcl", "--sql-command", f"{database.client_program} --defaults-file={database.client_config}",
+            "--policy", tmp_path / "policy.hcl",
+            "--sql-command", f"{database.client_program} --defaults-file={database.client_config}",
             *options], cwd=TOP, capture_output=True, text=True, check=False)
 
     return run
 
 
 def snapshot(vault, database):
-    return (vault.read("sys/mounts")["data"].keys(), vault.read("sys/auth")["data"].keys(), vault.call("LIST", "sys/policies/acl")["data"],
+    return (vault.read("sys/mounts")["data"].keys(), vault.read("sys/auth")["data"].keys(),
+            vault.call("LIST", "sys/policies/acl")["data"],
             database.sql("SELECT User, authentication_string FROM mysql.user"), database.sql("SHOW DATABASES"))
 
 

@@ -69,7 +69,8 @@ def test_playbook_fails_by_the_same_rule(scene, tmp_path):
     (tmp_path / "leak.yml").write_text((examples / "leak.yml").read_text().replace("/run/leasekeeper/agent.sock", scene.agent.socket))
 
     def play():
-        env = {"PATH": f"{bin_dir()}:/usr/bin:/bin", "HOME": str(tmp_path), "LANG": "C.UTF-8", "LEASEKEEPER_SOCKET": scene.agent.socket}
+        env = {"PATH": f"{bin_dir()}:/usr/bin:/bin", "HOME": str(tmp_path), "LANG": "C.UTF-8",
+               "LEASEKEEPER_SOCKET": scene.agent.socket}
         return subprocess.run([program, "-i", "localhost,", "-c", "local", "-e", "leaked=db ansible_become=false", "leak.yml"],
                               cwd=tmp_path, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
 
