@@ -128,8 +128,7 @@ class SecondHost(Host):
     def method_block(self):
         settings = {
             "userpass": f'username = "{self.role}"  password_file_path = "SECRET"  remove_password_after_reading = false',
-            "approle": 'role_id_file_path = "/etc/leasekeeper/role-id"  secret_id_file_path = "SECRET"\n'
-                       "      remove_secret_id_file_after_reading = false",
+            "approle": 'role_id_file_path = "/etc/leasekeeper/role-id"  secret_id_file_path = "SECRET"',
         }[self.login_method].replace("SECRET", "/run/credentials/leasekeeperd.service/secret-id")
         mount = f'mount_path = "auth/{self.login_mount}"'
         return f'method "{self.login_method}" {{\n    {mount}\n    config {{\n      {settings}\n    }}\n  }}\n'

@@ -18,6 +18,8 @@ runuser() { shift 3; "$@"; }
 useradd() { :; }
 usermod() { :; }
 """
+# systemd's directory is read-only, so the agent leaves this file. Here it is on a writable tmpfs, where that takes a setting.
+CREDENTIAL = 'secret_id_file_path = "/run/credentials/leasekeeperd.service/secret-id"'
 
 
 def install_into(path):
@@ -39,6 +41,7 @@ class Reader:
 
     def localize(self, text):
         return replace_all(text, {
+            CREDENTIAL: f'secret_id_file_path = "{self.home}/secret-id"  remove_secret_id_file_after_reading = false',
             "/etc/leasekeeper": self.home / "etc", "/etc/credstore": self.home / "credstore",
             "/run/leasekeeper": self.home / "run", "/run/credentials/leasekeeperd.service": self.home,
             'user = "notes"': f'user = "{os.geteuid()}"', 'group = "notes"': f'group = "{os.getegid()}"',
