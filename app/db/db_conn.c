@@ -132,6 +132,14 @@ static int prepare_find(struct db_conn *c, size_t keys)
         return prepare(c, sql, &c->find[keys]);
 }
 
+/* Setting autocommit does not end a transaction that the server's init_connect has begun explicitly. */
+static int end_transaction(struct db_conn *c)
+{
+        if (!(c->mysql->server_status & SERVER_STATUS_IN_TRANS) || mysql_query(c->mysql, DB_SQL_COMMIT) == 0)
+                return 0;
+        return fault(c, mysql_errno(c->mysql), mysql_error(c->mysql));
+}
+
 /* Prepares what every session needs: it also shows that table and privileges are there. */
 static int set_up(struct db_conn *c)
 {
@@ -143,6 +151,8 @@ static int set_up(struct db_conn *c)
         if (mysql_stmt_execute(setup) != 0)
                 r = stmt_fault(c, setup);
         mysql_stmt_close(setup);
+        if (!r)
+                r = end_transaction(c);
         if (!r)
                 r = prepare(c, DB_SQL_LIST, &c->list);
         if (!r)

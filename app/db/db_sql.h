@@ -12,6 +12,8 @@
 #define DB_SQL_SETUP                                                                                                  \
         "SET NAMES utf8mb4, SESSION sql_mode = 'STRICT_ALL_TABLES', SESSION autocommit = 1, "                         \
         "SESSION lock_wait_timeout = 2, SESSION innodb_lock_wait_timeout = 2"
+/* With the server's completion_type, a plain COMMIT could begin another transaction or close the session. */
+#define DB_SQL_COMMIT "COMMIT AND NO CHAIN NO RELEASE"
 /* Keyset paging on the primary key: as fast on page 5,000 as on the first. */
 #define DB_SQL_LIST  "SELECT id, created_at, text FROM notes WHERE id < ? ORDER BY id DESC LIMIT ?"
 #define DB_SQL_GET   "SELECT id, created_at, text FROM notes WHERE id = ?"

@@ -330,6 +330,26 @@ static void lax_server_settings_do_not_matter(void **state)
         db_conn_close(conn);
 }
 
+static void transaction_of_init_connect_does_not_swallow_notes(void **state)
+{
+        static const char *const completion_types[] = {"CHAIN", "RELEASE", "NO_CHAIN"};
+
+        need_server();
+        for (size_t i = 0; i < array_len(completion_types); i++) {
+                const char *type = completion_types[i];
+                struct db_conn *conn;
+                uint64_t id;
+
+                mariadb_sql(server, "SET GLOBAL init_connect = 'START TRANSACTION', GLOBAL completion_type = '%s'",
+                            type);
+                conn = session();
+                mariadb_sql(server, "SET GLOBAL init_connect = '', GLOBAL completion_type = DEFAULT");
+                assert_int_equal(insert_one(conn, type, strlen(type), type, &id), 0);
+                db_conn_close(conn);
+                assert_int_equal(mariadb_number(server, "SELECT COUNT(*) FROM notes WHERE text = '%s'", type), 1);
+        }
+}
+
 static void faults_have_names(void **state)
 {
         struct db_place place, wrong;
@@ -570,6 +590,7 @@ int main(void)
                 cmocka_unit_test_setup(pages_are_newest_first_below_an_id, mariadb_fresh),
                 cmocka_unit_test_setup(times_are_utc, mariadb_fresh),
                 cmocka_unit_test_setup(lax_server_settings_do_not_matter, mariadb_fresh),
+                cmocka_unit_test_setup(transaction_of_init_connect_does_not_swallow_notes, mariadb_fresh),
                 cmocka_unit_test(ids_are_read_back_where_there_is_no_returning),
                 cmocka_unit_test(faults_have_names),
                 cmocka_unit_test_setup(a_killed_session_is_dead, mariadb_fresh),
