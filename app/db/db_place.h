@@ -8,7 +8,7 @@
 
 /* The values of MySQL's --ssl-mode, from the weakest to the strictest. */
 enum db_ssl_mode {
-        DB_SSL_DEFAULT, /* verify_identity if there is a CA, otherwise preferred */
+        DB_SSL_DEFAULT, /* verify_identity if there is a CA, else preferred if every host is this machine, else required */
         DB_SSL_DISABLED,
         DB_SSL_PREFERRED,
         DB_SSL_REQUIRED,

@@ -1,14 +1,38 @@
 /* app/db/db_tls.c: TLS and password exchange settings that make MariaDB's and Oracle's client libraries behave alike. */
 #include "app/db/db_tls.h"
 
+#include "app/db/db_host.h"
 #include "app/db/db_place.h"
+#include "common/http/host_name.h"
+#include "common/mem.h"
+
+static bool is_local(const struct db_place *place)
+{
+        if (place->socket)
+                return true;
+        for (size_t i = 0; i < db_host_count(place->host); i++) {
+                unsigned port;
+                cleanup_free char *host = db_host_pick(place->host, i, place->port, &port);
+
+                if (!host_name_is_own(host))
+                        return false;
+        }
+        return true;
+}
+
+static enum db_ssl_mode default_mode(const struct db_place *place)
+{
+        if (place->ca_cert)
+                return DB_SSL_VERIFY_IDENTITY;
+        return is_local(place) ? DB_SSL_PREFERRED : DB_SSL_REQUIRED;
+}
 
 static enum db_ssl_mode effective_mode(const struct db_place *place)
 {
         enum db_ssl_mode mode = place->ssl_mode;
 
         if (mode == DB_SSL_DEFAULT)
-                mode = place->ca_cert ? DB_SSL_VERIFY_IDENTITY : DB_SSL_PREFERRED;
+                mode = default_mode(place);
         /* As in MySQL's own client, a UNIX socket is encrypted only on request. */
         return mode == DB_SSL_PREFERRED && place->socket ? DB_SSL_DISABLED : mode;
 }

@@ -8,6 +8,7 @@ import time
 
 import pytest
 from daemons import App, base_env, bin_dir
+from remote_database import REMOTE
 from servers import Process, is_mysql, new_database, openssl, wait_until
 
 pytestmark = pytest.mark.mysql
@@ -188,6 +189,24 @@ def test_server_without_tls_is_used_only_if_tls_is_optional(stand, plain_server,
         app.add("written")
     else:
         wait_for_log(app.process, "setup error")
+        assert f"on {stand.names.database} using TCP" not in pathlib.Path(plain_server.general_log).read_text(errors="replace")
+
+
+@pytest.mark.parametrize(("hosts", "settings", "is_used"), [
+    (["127.0.0.1", "localhost", "[::1]"], {}, True),
+    ([REMOTE], {}, False),
+    (["127.0.0.1", REMOTE], {}, False),
+    ([REMOTE], {"ssl_mode": "disabled"}, True),
+], ids=["local", "remote", "mixed", "disabled"])
+def test_tls_is_required_by_default_unless_every_host_is_local(stand, plain_server, hosts, settings, is_used):
+    stand.mariadb = plain_server
+    plain_server.sql("SET GLOBAL read_only = 0")
+    host = ",".join(f"{name}:{plain_server.port}" for name in hosts)
+    app = start(stand, tcp(stand, host=host, **settings), ready=is_used)
+    if is_used:
+        app.add("written")
+    else:
+        wait_for_log(app.process, "check ssl_mode")
         assert f"on {stand.names.database} using TCP" not in pathlib.Path(plain_server.general_log).read_text(errors="replace")
 
 
