@@ -2,7 +2,8 @@
 #
 #   docker secret create notes-role-id role-id && docker secret create notes-secret-id secret-id
 #   docker config create notes-vault-ca vault-ca.pem
-#   LEASEKEEPER_IMAGES=registry.example/leasekeeper docker stack deploy --with-registry-auth -c compose/stack.yaml notes
+#   NOTES_ALLOWED_HOSTS=notes.example LEASEKEEPER_IMAGES=registry.example/leasekeeper \
+#       docker stack deploy --with-registry-auth -c compose/stack.yaml notes
 #
 # This stack includes neither Vault nor the database. If they run in containers, attach them to the networks `vault` and `data`,
 # under the names `vault` and `db`. Otherwise remove `internal` from those networks, and set the address in compose/agent/agent.hcl.
@@ -43,8 +44,8 @@ services:
     image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-1.4.0}
     user: "64014:64014"
     command: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
-    # Set NOTES_ALLOWED_HOSTS to the names that clients use, separated by spaces, to stop DNS rebinding. If empty, any name is served.
-    environment: {NOTESD_ALLOWED_HOST: "${NOTES_ALLOWED_HOSTS:-}"}
+    # Set NOTES_ALLOWED_HOSTS to the names that clients use, separated by spaces. Other names get 421.
+    environment: {NOTESD_ALLOWED_HOST: "${NOTES_ALLOWED_HOSTS:?set it to the host names that clients use}"}
     networks: [data, front]
     # The ports bypass Swarm's routing mesh, so that the app sees its clients' addresses. Point your load balancer at the nodes.
     ports:

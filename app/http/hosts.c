@@ -1,6 +1,7 @@
 /* app/http/hosts.c: by which names clients may call this server. */
 #include "app/http/hosts.h"
 
+#include <arpa/inet.h>
 #include <string.h>
 #include <strings.h>
 
@@ -35,22 +36,33 @@ struct hosts *hosts_free(struct hosts *h)
         return mem_free(h);
 }
 
+static bool is_address(const char *name)
+{
+        struct in6_addr address;
+
+        return inet_pton(AF_INET, name, &address) == 1 || inet_pton(AF_INET6, name, &address) == 1;
+}
+
+static bool is_own_name(const struct hosts *h, const char *name)
+{
+        return host_name_is_own(name) || (h->tls && tls_names(h->tls, name));
+}
+
 bool hosts_allow(const struct hosts *h, const char *host, bool on_loopback)
 {
         char name[HOST_NAME_LEN];
 
         if (!host) /* HTTP/1.0: no browser */
                 return true;
-        if (h->len == 0)
-                return true;
         if (!host_name_bare(host, name))
                 return false;
+        /* DNS rebinding needs a name, so any address is safe. */
+        if (h->len == 0)
+                return is_address(name) || is_own_name(h, name);
         for (size_t i = 0; i < h->len; i++)
                 if (host_name_matches(h->allowed[i], name))
                         return true;
-        if (!on_loopback)
-                return false;
-        return host_name_is_own(name) || (h->tls && tls_names(h->tls, name));
+        return on_loopback && is_own_name(h, name);
 }
 
 bool hosts_is_localhost(const char *host)

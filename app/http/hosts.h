@@ -11,8 +11,9 @@ struct tls;
 struct hosts *hosts_new(char *const *allowed, size_t len, const struct tls *tls); /* copies; tls: borrowed, NULL: none */
 struct hosts *hosts_free(struct hosts *h);
 /*
- * Without configured names every Host is allowed. Otherwise only those are, and on a loopback listener also the names of this
- * machine and of the certificate. host: a Host field, with or without a port. Return: false means 421 (RFC 9110, 15.5.20).
+ * Without configured names, IP addresses and the names of this machine and of the certificate are allowed. Otherwise only the
+ * configured names are, and on a loopback listener also those of this machine and of the certificate.
+ * host: a Host field, with or without a port. Return: false means 421 (RFC 9110, 15.5.20).
  */
 bool hosts_allow(const struct hosts *h, const char *host, bool on_loopback);
 bool hosts_is_localhost(const char *host); /* a Host field, NULL: none: "localhost" or a name below it (RFC 6761, 6.3) */

@@ -20,7 +20,7 @@ const char app_config_usage[] =
         "  --listen URL            http://ADDRESS:PORT or https://ADDRESS:PORT; repeatable\n"
         "                          (default http://127.0.0.1:5000)\n"
         "  --allowed-host NAME     serve only this Host, and on loopback this machine's own names; repeatable\n"
-        "                          (default: any Host is served)\n"
+        "                          (default: IP addresses, and the names of this machine and its certificate)\n"
         "  --agent PATH            the agent's socket (default /run/leasekeeper/agent.sock)\n"
         "  --db-secret NAME        secret with the database's username and password (default db)\n"
         "  --db-info-secret NAME   secret with the database's address and name (default dbinfo)\n"

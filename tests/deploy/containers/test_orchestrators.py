@@ -140,7 +140,8 @@ def test_the_stack_serves_notes_on_a_swarm(stack, swarm):
                              ("config", "vault-ca", "/run/vault-ca/ca.pem")):
         run("docker", kind, "create", f"notes-{name}", "-", input=stack.exec("agent", "cat", path))
     ports = {"NOTES_PORT": free_port(), "NOTES_TLS_PORT": free_port()}
-    env = {**os.environ, "NOTES_REPLICAS": "1", **{k: str(v) for k, v in ports.items()}}
+    env = {**os.environ, "NOTES_REPLICAS": "1", "NOTES_ALLOWED_HOSTS": "localhost 127.0.0.1",
+           **{k: str(v) for k, v in ports.items()}}
     run("docker", "stack", "deploy", "--resolve-image", "never", "-c", os.path.join(COMPOSE, "stack.yaml"), swarm, env=env)
     joined = {"vault": "vault", "data": "db"}
     try:

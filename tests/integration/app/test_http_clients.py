@@ -53,14 +53,16 @@ def test_invalid_allowed_hosts_is_a_configuration_error(tmp_path, settings, erro
     assert error in run.stdout + run.stderr
 
 
-def test_notesd_serves_any_host_unless_allowed_host_is_given(stand):
+def test_notesd_serves_a_foreign_name_only_if_allowed_host_is_given(stand):
     app = stand.start(LONG_LEASES)
-    assert app.allowed_hosts == ["localhost"]
-    assert status_at(app.port, "proxy.example", path="/api/v1/notes") == 421
-    assert app.stop() == 0
-    app.allowed_hosts = []
-    app.start()
-    assert status_at(app.port, "proxy.example", path="/api/v1/notes") == 200
+
+    def statuses(allowed_hosts):
+        assert app.stop() == 0
+        app.allowed_hosts = allowed_hosts
+        app.start()
+        return [status_at(app.port, host, path="/api/v1/notes") for host in ("localhost", "192.0.2.1", "proxy.example")]
+    assert statuses([]) == [200, 200, 421]
+    assert statuses(["proxy.example"]) == [200, 421, 200]
 
 
 def test_notesd_answers_options_asterisk(stand):

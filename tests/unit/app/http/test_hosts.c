@@ -30,23 +30,38 @@ static void on_loopback_only_our_own_names_are_taken(void **state)
                                           "127.1",
                                           "[fe80::1]"};
         char localhost[] = "localhost";
-        struct hosts *h = hosts_new((char *[]){localhost}, 1, NULL), *unrestricted = hosts_new(NULL, 0, NULL);
+        struct hosts *h = hosts_new((char *[]){localhost}, 1, NULL);
         char machine[256] = "";
 
         (void)state;
         for (size_t i = 0; i < array_len(good); i++)
                 if (!hosts_allow(h, good[i], true))
                         fail_msg("refused: %s", good[i]);
-        for (size_t i = 0; i < array_len(bad); i++) {
+        for (size_t i = 0; i < array_len(bad); i++)
                 if (hosts_allow(h, bad[i], true))
                         fail_msg("taken: %s", bad[i]);
-                assert_true(hosts_allow(unrestricted, bad[i], true));
-                assert_true(hosts_allow(unrestricted, bad[i], false));
-        }
         assert_true(hosts_allow(h, NULL, true)); /* HTTP/1.0 */
         if (gethostname(machine, sizeof(machine) - 1) == 0 && machine[0])
                 assert_true(hosts_allow(h, machine, true));
-        hosts_free(unrestricted);
+        hosts_free(h);
+}
+
+static void by_default_only_own_names_and_addresses_are_served(void **state)
+{
+        static const char *const good[] = {"localhost:5000", "notes.localhost", "127.0.0.1", "10.0.0.1:5000",
+                                           "[2001:db8::1]:443"};
+        static const char *const bad[] = {"evil.example", "localhost.evil.example", "10.0.0.1.evil.example", "",
+                                          ":5000"};
+        struct hosts *h = hosts_new(NULL, 0, NULL);
+
+        (void)state;
+        for (int loopback = 0; loopback < 2; loopback++) {
+                for (size_t i = 0; i < array_len(good); i++)
+                        assert_true(hosts_allow(h, good[i], loopback));
+                for (size_t i = 0; i < array_len(bad); i++)
+                        assert_false(hosts_allow(h, bad[i], loopback));
+                assert_true(hosts_allow(h, NULL, loopback));
+        }
         hosts_free(h);
 }
 
@@ -118,6 +133,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(on_loopback_only_our_own_names_are_taken),
+                cmocka_unit_test(by_default_only_own_names_and_addresses_are_served),
                 cmocka_unit_test(names_that_are_given_are_the_only_ones_elsewhere),
                 cmocka_unit_test(a_name_is_judged_without_its_port_and_dot),
                 cmocka_unit_test(an_origin_is_ours_where_it_names_the_host_that_was_called),
