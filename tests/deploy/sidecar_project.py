@@ -152,9 +152,11 @@ class Project(Stack):
         self.type(authorize)
 
     def edit(self, service, changes):
+        """None removes a key."""
         file = self.directory / "compose.yaml"
         content = yaml.safe_load(file.read_text())
-        content["services"][service].update(changes)
+        edited = content["services"][service] | changes
+        content["services"][service] = {key: value for key, value in edited.items() if value is not None}
         file.write_text(yaml.safe_dump(content))
 
     def follow_the_page(self, changes):

@@ -57,7 +57,7 @@ def projects(request, images, tmp_path):
         if site.shell("docker compose version --short").startswith("1.29") != bool(program):
             pytest.skip(f"Compose {request.param} is not installed here")
         try:
-            site.follow_the_page(settings("An image that reads files"))
+            site.follow_the_page(settings("An image that reads files") | {"entrypoint": None, "command": None})
             exporter.follow_the_page(settings("An image that reads its environment"))
             yield site, exporter
         finally:

@@ -1,5 +1,6 @@
 """The decisions of compose/stack.py, with a script in place of docker, and the image names in the shipped files."""
 
+import json
 import os
 import re
 import shutil
@@ -22,6 +23,7 @@ version* | "compose version") ;;
 info*) echo "$ENGINE" ;;
 "volume inspect"*) [ -n "${VOLUME:-}" ] && echo "$VOLUME" ;;
 "volume ls"*) echo "${PROJECT_VOLUMES-${RUNNING:+leasekeeper_db-socket}}" ;;
+"image inspect mine "*) [ -n "${CONFIG:-}" ] && printf %s "$CONFIG" ;;
 "image inspect"*) case " debian:bookworm-slim ${IMAGES:-} " in *" $3 "*) ;; *) exit 1 ;; esac ;;
 ps*) for service in ${RUNNING:-}; do echo "id-of-$service $service"; done ;;
 *" config") for service in agent vault; do printf '  %s:\\n    user: x\\n    image: %s\\n' $service "$PREFIX/$service:1"; done ;;
@@ -151,6 +153,50 @@ def test_sidecar_builds_only_the_agent_and_makes_a_private_project(script, tmp_p
     assert [(project / "agent" / name).read_text() for name in ("secret-id", "vault-ca.pem")] == ["", "the CA"]
     shipped = run("git", "ls-files", cwd=os.path.join(TOP, "compose/sidecar")).split()
     assert [name for name in shipped if not (project / name).exists()] == []
+
+
+HTTP = {"ExposedPorts": {"53/udp": {}, "8000/tcp": {}}}
+RESTART = ["-on-change", "restart"]
+
+
+def generate(script, tmp_path, config):
+    """Return the output of `make sidecar`, and the service app."""
+    done, _ = script("sidecar", DIR=str(tmp_path / "myapp"), APP_IMAGE="mine", CONFIG=json.dumps(config) if config else "")
+    assert done.returncode == 0, done.stderr
+    return done.stdout, yaml.safe_load((tmp_path / "myapp/compose.yaml").read_text())["services"]["app"]
+
+
+@pytest.mark.parametrize(("config", "options"), [
+    (HTTP, []),
+    ({"ExposedPorts": None}, RESTART),
+    ({"ExposedPorts": {"53/udp": {}, "32768/tcp": {}}}, RESTART),
+    (HTTP | {"StopSignal": "SIGQUIT"}, ["-restart-signal", "QUIT"]),
+    (HTTP | {"StopSignal": "SIGTERM"}, []),
+    (HTTP | {"StopSignal": "15"}, []),
+    ({"StopSignal": "2"}, [*RESTART, "-restart-signal", "INT"]),
+    ({"StopSignal": "winch"}, [*RESTART, "-restart-signal", "WINCH"]),
+])
+def test_sidecar_declares_a_service_only_if_the_image_needs_it(script, tmp_path, config, options):
+    said, app = generate(script, tmp_path, config | {"Cmd": ["serve"]})
+    assert app["entrypoint"][2:app["entrypoint"].index("-env")] == options
+    assert ("One-off jobs need -keep" in said) == bool(options)
+
+
+@pytest.mark.parametrize(("config", "program", "command"), [
+    ({"Entrypoint": ["/start", "yes"], "Cmd": None}, ["/start", "yes"], []),
+    ({"Entrypoint": [""], "Cmd": ["serve", "80"]}, [], ["serve", "80"]),
+    ({"Cmd": ["sh", "-c", 'echo "$A" \\1, [#]\n🦄']}, [], ["sh", "-c", 'echo "$$A" \\1, [#]\n🦄']),
+])
+def test_sidecar_runs_the_command_of_the_image(script, tmp_path, config, program, command):
+    _, app = generate(script, tmp_path, config)
+    assert (app["entrypoint"][app["entrypoint"].index("--") + 1:], app["command"]) == (program, command)
+    assert "environment" not in app
+
+
+@pytest.mark.parametrize(("config", "message"), [(None, "mine is not on this machine"), (HTTP, "mine has no command")])
+def test_sidecar_reports_an_unknown_command_and_does_not_fall_back_to_files(script, tmp_path, config, message):
+    said, app = generate(script, tmp_path, config)
+    assert message in said and (app["entrypoint"][-1], app["command"]) == ("--", [])
 
 
 def test_sidecar_gives_both_services_the_tag_that_it_builds(script, tmp_path):

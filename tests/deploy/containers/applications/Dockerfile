@@ -29,6 +29,21 @@ RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq 
 USER nobody
 WORKDIR /code
 
+# These contain their program and name its command, as a released image does.
+FROM gunicorn AS worker
+COPY --chown=nobody:nogroup app.py worker.py ./
+ENTRYPOINT ["python3", "-u"]
+CMD ["worker.py", "$literal"]
+
+FROM worker AS graceful
+STOPSIGNAL 2
+
+FROM gunicorn AS server
+COPY --chown=nobody:nogroup app.py ./
+ENV PORT=8000
+EXPOSE 8000
+CMD exec gunicorn --bind 0.0.0.0:$PORT app:app
+
 FROM ${BASE_IMAGE} AS redmine
 RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         dbconfig-no-thanks redmine redmine-mysql ruby-webrick >/dev/null

@@ -8,7 +8,7 @@ import pymysql
 def execute(statement, *values):
     with pymysql.connect(host="db", user=os.environ["DB_USER"], password=os.environ["DB_PASSWORD"], database="myapp",
                          autocommit=True) as connection:
-        connection.cursor().execute(statement, values)
+        return connection.cursor().execute(statement, values)
 
 
 def app(environ, start_response):
