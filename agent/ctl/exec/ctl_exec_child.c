@@ -209,10 +209,10 @@ void exec_child_exited(struct exec_child *c, const struct exec_options *o, int s
         c->pid = 0;
 }
 
-void exec_child_check_group(struct exec_child *c, const struct exec_options *o, uint64_t now)
+void exec_child_check_group(struct exec_child *c, const struct exec_options *o, uint64_t work_usec, uint64_t now)
 {
         if (c->leftovers != LEFTOVERS_NONE && (kill(-c->group, 0) == 0 || errno != ESRCH)) {
-                if (now < c->deadline_usec)
+                if (now < c->deadline_usec || (c->leftovers == LEFTOVERS_TERMINATED && now < work_usec))
                         return;
                 if (c->leftovers == LEFTOVERS_TERMINATED) {
                         ctl_note("processes that %s started did not exit in time; killing them", o->command[0]);
@@ -229,12 +229,7 @@ void exec_child_check_group(struct exec_child *c, const struct exec_options *o, 
 
 uint64_t exec_child_due_usec(const struct exec_child *c)
 {
-        uint64_t recheck_usec;
-
-        if (c->leftovers == LEFTOVERS_NONE)
-                return USEC_NEVER;
-        recheck_usec = clock_boottime_usec() + RECHECK_USEC;
-        return recheck_usec < c->deadline_usec ? recheck_usec : c->deadline_usec;
+        return c->leftovers == LEFTOVERS_NONE ? USEC_NEVER : clock_boottime_usec() + RECHECK_USEC;
 }
 
 bool exec_child_is_gone(const struct exec_child *c)

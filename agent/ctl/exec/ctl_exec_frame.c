@@ -176,6 +176,18 @@ void exec_dialog_follow(struct exec_dialog *d, int from, const char *bytes, size
                 if (at < len)
                         d->is_pinned = !read_byte(d, f, bytes[at++]);
         }
+        if (d->is_pinned && d->is_http)
+                exec_pinned_follow(&d->pinned, from == EXEC_PROGRAM, bytes, len);
+}
+
+/* A response that has begun without a length may be an endless stream. */
+bool exec_dialog_will_end(const struct exec_dialog *d)
+{
+        const struct exec_frame *response = &d->frames[EXEC_PROGRAM];
+
+        if (d->is_pinned)
+                return exec_pinned_will_end(&d->pinned);
+        return d->awaits_response || (response->state == FRAME_START && response->skip > 0);
 }
 
 bool exec_dialog_is_idle(const struct exec_dialog *d)

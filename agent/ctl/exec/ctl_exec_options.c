@@ -54,7 +54,8 @@ const struct ctl_option ctl_exec_options[] = {
         {"restart-delay", "DURATION", RESTART_DELAY,
          "how long changes are collected (default 2s); use 0 for a static role"},
         {"restart-signal", "NAME", RESTART_SIGNAL, "the signal that stops PROGRAM (default TERM)"},
-        {"kill-after", "DURATION", KILL_AFTER, "time between that signal and SIGKILL (default 30s)"},
+        {"kill-after", "DURATION", KILL_AFTER,
+         "time between that signal and SIGKILL (default 30s, or 4m for unfinished work)"},
         {"no-kill-group", NULL, NO_KILL_GROUP, "do not stop or wait for the rest of PROGRAM's process group"},
         {0},
 };
@@ -251,6 +252,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
         switch (which) {
         case ON_CHANGE: return read_on_change(o, value, ret_error);
         case KILL_AFTER:
+                o->has_kill_after = true;
                 if (parse_duration(value, &o->kill_after_usec) < 0)
                         return refuse(ret_error, mem_printf("-kill-after takes a duration such as 30s, not %s", value));
                 return 0;

@@ -505,6 +505,17 @@ bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of
         return false;
 }
 
+bool exec_relay_has_request(const struct exec_relay *r, const struct exec_ports *of)
+{
+        const struct link *l;
+
+        LIST_FOREACH (l, &r->links, entry) {
+                if (is_open_to(l, of) && exec_dialog_will_end(&l->dialog))
+                        return true;
+        }
+        return false;
+}
+
 void exec_relay_wind_down(struct exec_relay *r)
 {
         r->wind_down_usec = clock_boottime_usec();

@@ -5,6 +5,7 @@
 #include <poll.h>
 
 #include "agent/ctl/exec/ctl_exec.h"
+#include "agent/ctl/exec/ctl_exec_pinned.h"
 #include "agent/ctl/exec/ctl_exec_recovery.h"
 #include "agent/ctl/exec/ctl_exec_switch.h"
 
@@ -34,6 +35,7 @@ void exec_relay_run(struct exec_relay *r, const struct pollfd *fds, size_t len);
 uint64_t exec_relay_due_usec(const struct exec_relay *r);
 bool exec_relay_is_busy(const struct exec_relay *r, const struct exec_ports *of); /* of NULL: of any process */
 bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of); /* plain HTTP/1 that was not upgraded */
+bool exec_relay_has_request(const struct exec_relay *r, const struct exec_ports *of); /* see exec_dialog_will_end() */
 bool exec_relay_take_error(struct exec_relay *r); /* Whether the target has responded with 5xx since the last call. */
 void exec_relay_hold(struct exec_relay *r, bool is_holding); /* New requests wait. A switch also ends that. */
 /* Lets the open connections end, within a time limit. Close the listening sockets first. */
@@ -62,10 +64,12 @@ struct exec_dialog {
         bool may_omit_body; /* The request has an Expect field. */
         bool is_accepted_early; /* The last response came before the end of its request, which the program may still be reading. */
         bool is_pinned; /* We cannot tell where its exchanges end. */
+        struct exec_pinned pinned;
 };
 
 void exec_dialog_follow(struct exec_dialog *d, int from, const char *bytes, size_t len); /* once for each relayed byte */
 bool exec_dialog_is_idle(const struct exec_dialog *d); /* Every request has been answered in full. */
+bool exec_dialog_will_end(const struct exec_dialog *d); /* A response has not begun, or has a declared length. */
 /* Return: the length of the status line, if these next bytes of the program begin a final response that we can follow; else 0. */
 size_t exec_dialog_status_len(const struct exec_dialog *d, const char *bytes, size_t len);
 bool exec_frame_is_server_error(const char *bytes, size_t len); /* Whether the bytes begin like a response with 5xx. */

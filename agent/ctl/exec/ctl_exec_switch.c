@@ -7,8 +7,9 @@
 #define RETRY_MAX_USEC    (60 * USEC_PER_SEC)
 #define PATIENCE_USEC     (30 * USEC_PER_SEC)
 #define PATIENCE_MAX_USEC (300 * USEC_PER_SEC)
-#define PORT_USEC         USEC_PER_SEC       /* How often a job with a pending change is checked for a port. */
-#define HELD_USEC         (2 * USEC_PER_SEC) /* How long the old process keeps its connections while new ones wait. */
+#define WORK_USEC         (240 * USEC_PER_SEC) /* With the stop that follows, this fits into `wait -timeout 5m`. */
+#define PORT_USEC         USEC_PER_SEC         /* How often a job with a pending change is checked for a port. */
+#define HELD_USEC         (2 * USEC_PER_SEC)   /* How long the old process keeps its connections while new ones wait. */
 
 struct exec_switch exec_switch_init(enum exec_mode mode, enum exec_kind kind, uint64_t kill_after_usec)
 {
@@ -56,6 +57,7 @@ static bool must_leave(const struct exec_facts *f)
 static void drain(struct exec_switch *s, bool has_successor, uint64_t now)
 {
         s->spare = SPARE_DRAINING;
+        s->leave_usec = now;
         s->spare_usec = now + (has_successor ? s->kill_after_usec : HELD_USEC);
         s->active = has_successor ? ACTIVE_SERVING : ACTIVE_NONE;
         s->has_successor = has_successor;
@@ -111,6 +113,23 @@ static enum exec_step next_of_successor(struct exec_switch *s, const struct exec
         return EXEC_GIVE_UP;
 }
 
+/* A successor serves while a request finishes. Without one, the next process waits too, so the old secrets must stay valid. */
+uint64_t exec_switch_work_usec(const struct exec_switch *s, const struct exec_facts *f)
+{
+        bool may_work;
+
+        if (s->has_successor)
+                may_work = s->spare == SPARE_DRAINING && !f->is_spare_refused;
+        else
+                may_work = s->mode == EXEC_MODE_RESTART && !f->is_refused && f->old_end_usec == USEC_NEVER;
+        return may_work && f->is_spare_working && !f->is_stopping ? s->leave_usec + WORK_USEC : 0;
+}
+
+static bool is_spare_overdue(struct exec_switch *s, const struct exec_facts *f, uint64_t now)
+{
+        return has_passed(s, s->spare_usec, now) && has_passed(s, exec_switch_work_usec(s, f), now);
+}
+
 static enum exec_step next_of_leaving(struct exec_switch *s, const struct exec_facts *f, uint64_t now)
 {
         if (f->spare == EXEC_GONE) {
@@ -128,7 +147,7 @@ static enum exec_step next_of_leaving(struct exec_switch *s, const struct exec_f
                 return EXEC_WAIT;
         /* Many programs cancel their requests on SIGTERM, so the signal waits until they have none. */
         if (s->spare == SPARE_DRAINING &&
-            (f->is_stopping || s->active == ACTIVE_PAUSED || !f->is_spare_busy || has_passed(s, s->spare_usec, now))) {
+            (f->is_stopping || s->active == ACTIVE_PAUSED || !f->is_spare_busy || is_spare_overdue(s, f, now))) {
                 stop_spare(s, now);
                 if (!s->is_spare_told)
                         return EXEC_STOP_SPARE;
@@ -139,7 +158,7 @@ static enum exec_step next_of_leaving(struct exec_switch *s, const struct exec_f
                 s->is_spare_told = true;
                 return EXEC_STOP_SPARE;
         }
-        if (s->spare == SPARE_STOPPING && has_passed(s, s->spare_usec, now)) {
+        if (s->spare == SPARE_STOPPING && is_spare_overdue(s, f, now)) {
                 s->spare_usec = USEC_NEVER;
                 return EXEC_KILL_SPARE;
         }

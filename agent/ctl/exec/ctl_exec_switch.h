@@ -41,6 +41,7 @@ struct exec_facts {
         enum exec_readiness readiness;
         enum { EXEC_GONE, EXEC_RUNNING, EXEC_EXITED /* Its process group is not empty yet. */ } spare;
         bool is_spare_busy; /* The spare has a connection. */
+        bool is_spare_working; /* It has a request that will end, or it had no listening socket; and -kill-after is not set. */
         bool is_spare_responding; /* The refused spare has a connection with plain HTTP/1. */
 };
 
@@ -95,6 +96,7 @@ struct exec_switch {
         uint64_t start_usec;    /* when the checked process started */
         uint64_t patience_usec; /* How long a process may take to become ready. */
         uint64_t spare_usec;    /* when draining ends, or a stopping spare is killed */
+        uint64_t leave_usec;    /* when the spare stopped being the active process */
         uint64_t port_usec;     /* when the next EXEC_FIND_PORT is due */
         uint64_t change_usec, retry_usec, due_usec; /* USEC_NEVER: not pending */
 };
@@ -102,6 +104,8 @@ struct exec_switch {
 struct exec_switch exec_switch_init(enum exec_mode mode, enum exec_kind kind, uint64_t kill_after_usec);
 /* Returns the next step, and records it as taken. Take it, update the facts, and call again until the result is EXEC_WAIT. */
 enum exec_step exec_switch_next(struct exec_switch *s, const struct exec_facts *f, uint64_t now_usec);
+/* Until when the spare, and what it has started, may finish its work; 0 if only the usual limits apply. */
+uint64_t exec_switch_work_usec(const struct exec_switch *s, const struct exec_facts *f);
 bool exec_switch_needs_holds(const struct exec_switch *s, bool is_stopping); /* on the replaced leases that are in use */
 
 #endif

@@ -1365,6 +1365,43 @@ static void program_that_survives_sigint_and_sigquit_gets_the_restart_signal(voi
         finish_drains(w, &r, "user u1\nINT\nQUIT\nWINCH\nuser u2\n");
 }
 
+static void assert_killed_after(struct world *w, struct run *r, unsigned seconds)
+{
+        wait_until_idle(w);
+        pass_time(w, (seconds - 1) * USEC_PER_SEC);
+        read_some(r);
+        assert_null(strstr(buf_text(&r->text[1]), "did not exit in time"));
+        command_clock->now_usec += 2 * USEC_PER_SEC;
+        wait_for_note(w, r, "did not exit in time");
+}
+
+/* Under -relay, clients are waiting for the next process. */
+static void only_a_worker_gets_four_minutes(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        begin_drains(w, &r, "-restart-delay=0");
+        rotate_db(w);
+        wait_for_text(w, &r, "TERM\n");
+        assert_killed_after(w, &r, relay_option ? 30 : 240);
+        finish_drains(w, &r, "user u1\nTERM\nuser u2\n");
+}
+
+static void worker_whose_lease_was_lost_gets_thirty_seconds(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        begin_drains(w, &r, "-restart-delay=0");
+        store_lose(w->store, store_find(w->store, "db"), LOSS_ENDED, "the lease has ended");
+        wait_for_note(w, &r, "waiting for the next version");
+        rotate_db(w);
+        wait_for_text(w, &r, "TERM\n");
+        assert_killed_after(w, &r, 30);
+        finish_drains(w, &r, "user u1\nTERM\nuser u2\n");
+}
+
 /* --- jobs --- */
 
 static void job_finishes_with_its_old_lease(void **state)
@@ -1474,6 +1511,22 @@ static void restart_and_acknowledgement_wait_for_an_empty_group(void **state)
         kill(r.pid, SIGTERM);
         finish(w, &r);
         assert_null(strstr(buf_text(&r.text[1]), "killing"));
+        run_done(&r);
+}
+
+static void worker_that_outlives_its_start_script_gets_four_minutes(void **state)
+{
+        struct world *w = *state;
+        struct run r;
+
+        begin_script(w, &r, "if [ $U = u2 ]; then " SERVICE "; fi; " WITH_WORKER("wait"));
+        rotate_db(w);
+        expire_timer(w);
+        wait_for_text(w, &r, "worker term\n");
+        assert_killed_after(w, &r, 240);
+        wait_for_text(w, &r, "user u2\n");
+        kill(r.pid, SIGTERM);
+        finish(w, &r);
         run_done(&r);
 }
 
@@ -1624,6 +1677,9 @@ int main(void)
                 in_both_modes(sigint_during_a_drain_is_final),
                 in_both_modes(second_stop_signal_during_a_drain_is_forwarded),
                 in_both_modes(lease_that_is_replaced_after_a_stop_is_held_only_under_relay),
+                in_both_modes(only_a_worker_gets_four_minutes),
+                on_a_world(worker_whose_lease_was_lost_gets_thirty_seconds),
+                on_a_world(worker_that_outlives_its_start_script_gets_four_minutes),
                 on_a_world(job_finishes_with_its_old_lease),
                 on_a_world(job_whose_lease_was_lost_exits_with_75),
                 in_both_modes(no_second_process_starts_during_a_drain),

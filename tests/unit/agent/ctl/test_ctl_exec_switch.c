@@ -12,6 +12,7 @@
 
 #define NEVER        1000000u /* seconds */
 #define KILL_AFTER_S 30
+#define WORK_S       240
 #define DELAY_S      2
 
 struct program {                        /* All times are in seconds. */
@@ -147,7 +148,8 @@ static bool has_changed(const struct exec_facts *a, const struct exec_facts *b)
         return a->is_stopping != b->is_stopping || a->is_whole != b->is_whole || a->has_news != b->has_news ||
                a->is_refused != b->is_refused || a->is_spare_refused != b->is_spare_refused ||
                a->readiness != b->readiness || a->spare != b->spare || a->is_spare_busy != b->is_spare_busy ||
-               a->is_spare_responding != b->is_spare_responding || a->old_end_usec != b->old_end_usec;
+               a->is_spare_responding != b->is_spare_responding || a->old_end_usec != b->old_end_usec ||
+               a->is_spare_working != b->is_spare_working;
 }
 
 static void decide(void)
@@ -472,6 +474,58 @@ static void stop_ends_the_spare_and_starts_nothing(void **state)
         (void)state;
 }
 
+/* --- unfinished work --- */
+
+static void restart_busy_worker(void)
+{
+        begin(EXEC_MODE_RESTART, (struct program){.crashes = NEVER, .exits = NEVER});
+        run(10);
+        rotate(healthy);
+        m.facts.is_spare_working = true;
+        run_until(EXEC_STOP_SPARE);
+}
+
+static void worker_gets_four_minutes_while_its_leases_last(void **state)
+{
+        restart_busy_worker();
+        assert_int_equal(run_until(EXEC_KILL_SPARE), WORK_S);
+        restart_busy_worker();
+        m.facts.old_end_usec = 0;
+        assert_int_equal(run_until(EXEC_KILL_SPARE), KILL_AFTER_S);
+        restart_busy_worker();
+        m.facts.is_refused = true;
+        assert_int_equal(run_until(EXEC_KILL_SPARE), KILL_AFTER_S);
+        restart_busy_worker();
+        m.facts.is_stopping = true;
+        assert_int_equal(run_until(EXEC_KILL_SPARE), KILL_AFTER_S);
+        (void)state;
+}
+
+static void switch_during_a_request(void)
+{
+        struct program old = healthy;
+
+        old.drains = old.exits = NEVER;
+        serve_and_rotate(old, healthy);
+        run_until(EXEC_SWITCH);
+        m.facts.is_spare_working = true;
+}
+
+static void request_gets_four_minutes_while_its_lease_is_kept(void **state)
+{
+        switch_during_a_request();
+        assert_int_equal(run_until(EXEC_STOP_SPARE), WORK_S);
+        assert_int_equal(run_until(EXEC_KILL_SPARE), KILL_AFTER_S);
+        switch_during_a_request();
+        m.facts.is_spare_refused = m.facts.is_spare_responding = true;
+        assert_int_equal(run_until(EXEC_STOP_SPARE), KILL_AFTER_S);
+        switch_during_a_request();
+        run(100);
+        m.facts.is_spare_working = false; /* Only a stream remains. */
+        assert_int_equal(run_until(EXEC_STOP_SPARE), 0);
+        (void)state;
+}
+
 /* --- jobs --- */
 
 static const struct program job = {.crashes = NEVER, .exits = 1};
@@ -608,7 +662,7 @@ static void random_histories_settle(void **state)
                                        : EXEC_MODE_RESTART,
                       healthy);
                 for (int i = 0; i < 40; i++) {
-                        unsigned event = pick(&seed, 9);
+                        unsigned event = pick(&seed, 10);
 
                         if (event < 4)
                                 rotate(random_program(&seed));
@@ -616,6 +670,8 @@ static void random_histories_settle(void **state)
                                 m.facts.is_refused = m.active.exists;
                         else if (event == 7)
                                 m.facts.is_spare_refused = true;
+                        else if (event == 9)
+                                m.facts.is_spare_working = !m.facts.is_spare_working;
                         else if (event == 8)
                                 m.facts.is_spare_responding = !m.facts.is_spare_responding;
                         else
@@ -626,7 +682,7 @@ static void random_histories_settle(void **state)
                 rotate(healthy);
                 for (unsigned from = m.now; m.facts.has_news; run(1))
                         assert_true(m.now - from < 100000);
-                run(3 * KILL_AFTER_S);
+                run(WORK_S + 2 * KILL_AFTER_S);
                 assert_true(m.active.has_served && !m.spare.exists);
                 assert_int_equal(m.active.program.ready, healthy.ready);
                 assert_true(m.plan.failures == 0 && !m.plan.is_late && m.plan.due_usec == USEC_NEVER);
@@ -687,6 +743,8 @@ int main(void)
                 cmocka_unit_test(first_process_serves_although_its_check_fails),
                 cmocka_unit_test(process_that_never_served_is_not_overlapped),
                 cmocka_unit_test(stop_ends_the_spare_and_starts_nothing),
+                cmocka_unit_test(worker_gets_four_minutes_while_its_leases_last),
+                cmocka_unit_test(request_gets_four_minutes_while_its_lease_is_kept),
                 cmocka_unit_test(job_runs_until_its_lease_is_refused),
                 cmocka_unit_test(job_ends_with_a_secret_that_has_no_lease),
                 cmocka_unit_test(job_runs_until_its_certificate_expires),
