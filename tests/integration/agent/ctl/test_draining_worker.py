@@ -123,3 +123,12 @@ def test_certificate_is_released_while_another_secret_delays_the_next_start(site
     finish_job(site)
     wait_until("the hold of 60 s to lapse", lambda: not is_valid(site, "serial_number", old), 120, step=1)
     assert worker.running() and site.seen() == [old]
+
+
+def test_stop_does_not_alarm_for_a_lease_that_changed_no_variable(site):
+    site.start(block(site, "serial_number", grace="1s"), clock(site))
+    worker = start_worker(site, "-env", "V=db.issuing_ca")
+    site.succeed("rotate", "db")
+    worker.popen.terminate()
+    outlast_grace(site)
+    assert site.alarm() == "" and worker.running()
