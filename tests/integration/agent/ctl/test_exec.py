@@ -153,7 +153,7 @@ def read_proc(pid, name):
 @pytest.mark.quick
 def test_exec_shows_its_secrets_to_the_program_alone(shell):
     """Neither arguments, nor messages, nor our own environment; and nobody but root looks into leasekeeper itself."""
-    process = shell.start(f'leasekeeper exec -env-all db -- sh -c "{SERVICE}"')
+    process = shell.start(f'leasekeeper exec -on-change restart -env-all db -- sh -c "{SERVICE}"')
     wait_for_line(process, "started")
     password = shell.stand.secret("db")["data"]["password"].encode()
     (child,) = read_proc(process.pid, f"task/{process.pid}/children").split()
