@@ -31,3 +31,8 @@ int pidfd_signal(int pidfd, int signo)
 {
         return (int)syscall(SYS_pidfd_send_signal, pidfd, signo, NULL, 0);
 }
+
+int pidfd_copy_fd(int pidfd, int fd)
+{
+        return (int)syscall(SYS_pidfd_getfd, pidfd, fd, 0);
+}

@@ -14,5 +14,6 @@
 int pidfd_new(pid_t pid);
 bool pidfd_is_alive(int pidfd);         /* A zombie is not alive. */
 int pidfd_signal(int pidfd, int signo); /* Needs HOST_PIDFD. On failure, returns -1 and sets errno. */
+int pidfd_copy_fd(int pidfd, int fd);   /* Returns a copy of that process's descriptor, or -1. Needs Linux 5.6. */
 
 #endif

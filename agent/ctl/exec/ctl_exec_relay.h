@@ -18,6 +18,7 @@ struct exec_ports { /* The loopback ports of one process, one for each -relay. *
         struct sockaddr_in addresses[EXEC_RELAYS_MAX];
         char *entries[EXEC_RELAYS_MAX]; /* NAME=PORT */
         bool is_pending[EXEC_RELAYS_MAX]; /* The process has not opened that port yet, so its connections wait. */
+        enum exec_readiness inspected_at[EXEC_RELAYS_MAX]; /* Only ctl_exec_confine.c assigns it. */
 };
 
 int exec_ports_reserve(const struct exec_address *relays, size_t len, struct exec_ports *ret); /* 0, -errno */
@@ -93,6 +94,11 @@ struct exec_probe {
 void exec_probe_start(struct exec_probe *p, const struct sockaddr_in *to);
 void exec_probe_stop(struct exec_probe *p);
 void exec_probe_run(struct exec_probe *p, const char *check); /* Updates readiness. check: as exec_options.overlap */
+
+/* --- ctl_exec_confine.c --- */
+
+/* Call it after running the probes, which must be those of that process. It prints a note if a port stays open. */
+void exec_ports_confine(struct exec_ports *p, const struct exec_options *o, pid_t pid, const struct exec_probe *probes);
 
 /* --- ctl_exec_recheck.c --- */
 
