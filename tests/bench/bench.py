@@ -1,7 +1,7 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
 bench.py [app] [agent] [templates] [certificates] [fetch] [delivery] [consumers] [newcomers] [rotation] [proxy] [python] [java]
-         [go] [restarts] [relay] [image] [previous] [instructions] [wait]
+         [go] [restarts] [recovery] [relay] [image] [previous] [instructions] [wait]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say; the proxy's and the relay's throughput has at least
@@ -42,6 +42,7 @@ import peers
 import previous_bench
 import proxy_bench
 import python_bench
+import recovery_bench
 import relay_bench
 import report
 import restart_bench
@@ -108,8 +109,8 @@ def measure_part(name, module, a_plan):
 MODULES = {"agent": agent_bench, "templates": template_bench, "certificates": certificate_bench, "fetch": fetch_bench,
            "delivery": delivery_bench, "consumers": consumer_bench, "newcomers": growth_bench.NEWCOMERS,
            "rotation": growth_bench.ROTATION, "proxy": proxy_bench, "python": python_bench, "java": java_bench, "go": go_bench,
-           "restarts": restart_bench, "relay": relay_bench, "image": image_bench, "previous": previous_bench,
-           "instructions": instruction_bench, "wait": wait_bench.PART}
+           "restarts": restart_bench, "recovery": recovery_bench, "relay": relay_bench, "image": image_bench,
+           "previous": previous_bench, "instructions": instruction_bench, "wait": wait_bench.PART}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 

@@ -45,9 +45,13 @@ class WithoutListen(recipes.GunicornWithListen):
 class UnderReference(WithoutListen):
     """The reference cannot be told to rotate, so its leases are short. Their users stay, so that only a restart fails a request."""
 
+    def prepare_role(self) -> None:
+        role = {"default_ttl": "6s", "max_ttl": "6s", "revocation_statements": ["SELECT 1"]}
+        self.pool.vault.write(f"{self.pool.mount}/roles/app", role)
+
     def start_agent(self, _hcl: str) -> None:
         pool, ours = self.pool, self.pool.agent
-        pool.vault.write(f"{pool.mount}/roles/app", {"default_ttl": "6s", "max_ttl": "6s", "revocation_statements": ["SELECT 1"]})
+        self.prepare_role()
         self.agent = pool.agent = Agent(ours.scratch, ours.address, ours.ca_file, login=ours.login, user=self.ids.app,
                                         program=bao_program(), mode="agent")
 
@@ -73,6 +77,8 @@ class Posts(threading.Thread):
     Every second POST uses a keep-alive connection, and the others a new one.
     """
 
+    per_second = POSTS_PER_SECOND
+
     def __init__(self, server: Any) -> None:
         super().__init__()
         self.server, self.is_over = server, threading.Event()
@@ -94,7 +100,7 @@ class Posts(threading.Thread):
             while not self.is_over.wait(due - time.monotonic()):
                 self.sent += 1
                 threads.submit(self.send, due, self.sent % 2 == 0)
-                due += random.expovariate(POSTS_PER_SECOND)
+                due += random.expovariate(self.per_second)
 
 
 def rotate_under_load(server: Any, rotations: int) -> dict[str, Any]:
@@ -158,9 +164,9 @@ class Bench:
 
 
 @contextlib.contextmanager
-def installed_servers() -> Iterator[tuple[servers.Scratch, servers.OpenBao, PostgreSql]]:
-    """Install the programs, and run Vault and PostgreSQL."""
-    subprocess.run([RECIPES / "install.sh", "restarts"], check=True)
+def installed_servers(part: str = "restarts") -> Iterator[tuple[servers.Scratch, servers.OpenBao, PostgreSql]]:
+    """Install the programs of that part, and run Vault and PostgreSQL."""
+    subprocess.run([RECIPES / "install.sh", part], check=True)
     with contextlib.ExitStack() as stack:
         scratch = servers.Scratch("leasekeeper-bench")
         stack.callback(scratch.remove)

@@ -2,7 +2,7 @@
 # Installs the programs of the table in docs/RECIPES.md under build/programs. Debian's packages would start services, so they are
 # unpacked, and only the libraries that they need are installed.
 #
-# "install.sh restarts" installs only what the benchmarks `restarts` and `relay` need.
+# "install.sh restarts" installs only what the benchmarks `restarts` and `relay` need, and "install.sh recovery" what that one needs.
 set -eu
 cd "$(dirname "$0")/../../.."
 # The programs run under user IDs of their own, which must be able to read the files.
@@ -72,14 +72,18 @@ from_maven() {
         echo "$pin" >"build/programs/$1/.pin"
 }
 
+# gunicorn's package has no service.
+systemd/apt-install.sh gunicorn python3-psycopg2
+[ "${1:-}" != recovery ] || exit 0
+
 command -v node >/dev/null || systemd/apt-install.sh nodejs
 
 # The rows for Node.js run on the oldest release that the recipes support, and on the newest.
 from_conda node_oldest nodejs=18.20.5
 from_conda node_newest nodejs=26.10.0
 
-# Servers that leasekeeper exec restarts. The packages of gunicorn and Puma have no service.
-systemd/apt-install.sh gunicorn python3-psycopg2 puma ruby-pg liblua5.3-0 libopentracing-c-wrapper0
+# Further servers that leasekeeper exec restarts. Puma's package has no service.
+systemd/apt-install.sh puma ruby-pg liblua5.3-0 libopentracing-c-wrapper0
 from_debian haproxy haproxy
 from_npm node_drivers pg@8.23.1 mysql2@3.27.0
 from_maven spring
