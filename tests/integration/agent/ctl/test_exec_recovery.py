@@ -54,6 +54,7 @@ def test_server_recovers_from_a_revocation(service):
     assert (service.stand.mints(), len(service.starts())) == (2, 2)
 
 
+@pytest.mark.smoke
 def test_requests_wait_for_the_successor_after_revoke_and_rotate(service):
     old = service.settle(*OVERLAP)
     with service.connect() as kept:
@@ -91,6 +92,24 @@ def test_one_broken_route_costs_one_check(service):
     assert (service.checks(0), service.reports(), len(service.starts())) == (FIRST_CHECKS + 1, 0, 1)
 
 
+@pytest.mark.parametrize("end", ["acknowledgement", "rotation", "disconnection"])
+def test_report_of_a_failing_check_ends(service, end):
+    stand = service.stand
+    watch = stand.watch("db", consumer="server")
+    report = {"consumer": "server", "version": watch.wait_for_version("db", 1)["version"]}
+
+    def post(verb, **fields):
+        return stand.app_peer.ask(stand.agent.socket, "POST", f"/agent/v1/secrets/db/{verb}", {**report, **fields}).status
+
+    assert post("reject", reason="suspect") == 202
+    assert "fails its check" not in service.health()
+    assert post("reject", reason="suspect", failing=True) == 202
+    assert "a program fails its check" in service.health()
+    assert "fails its check" not in str(stand.agent.ask("GET", "status").json()["unfinished"])
+    {"acknowledgement": lambda: post("ack"), "rotation": service.rotate, "disconnection": watch.stop}[end]()
+    wait_until("the report to end", lambda: "fails its check" not in service.health())
+
+
 @pytest.mark.slow
 def test_maintenance_degrades_health_until_it_ends_and_restarts_nothing(service):
     user = service.settle("-overlap", "/health?token=opensesame")
@@ -99,7 +118,6 @@ def test_maintenance_degrades_health_until_it_ends_and_restarts_nothing(service)
     service.wait_for_note("fails its check of /health (")
     service.wait_for_state("degraded")
     assert "a program fails its check" in service.health()
-    assert service.stand.agent.ask("GET", "status").json()["unfinished"] == []
     (service.dir / "maintenance").unlink()
     service.wait_for_state("valid")
     assert (service.get(), service.stand.mints(), len(service.starts())) == (user, 1, 1)

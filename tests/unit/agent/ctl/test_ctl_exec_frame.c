@@ -103,9 +103,44 @@ static void later_payload_does_not_make_a_connection_plain_http(void **state)
         assert_false(d.is_http);
 }
 
+static size_t status_len(turns before, const char *next)
+{
+        struct exec_dialog d = {0};
+
+        (void)follow(&d, before, 100);
+        return exec_dialog_status_len(&d, next, strlen(next));
+}
+
+/* The relay adds a field after that line, so a wrong match would corrupt a response. */
+static void only_the_status_line_of_a_final_response_is_found(void **state)
+{
+        assert_int_equal(status_len((turns){GET}, OK), strlen(STATUS));
+        assert_int_equal(status_len((turns){GET, "HTTP/1.1 100 Continue\r\n\r\n"}, OK), strlen(STATUS));
+        assert_int_equal(status_len((turns){GET}, "HTTP/1.1 101 Switching Protocols\r\n\r\n"), 0);
+        assert_int_equal(status_len((turns){GET}, "HTTP/1.1 200 O"), 0);
+        assert_int_equal(status_len((turns){GET}, "HTTP/1.0 200 OK\r\n"), 0);
+        assert_int_equal(status_len((turns){GET, STATUS "Content-Length: 99\r\n\r\n"}, OK), 0);
+        assert_int_equal(status_len((turns){GET, STATUS "\r\n"}, OK), 0);
+        assert_int_equal(status_len((turns){GET GET}, OK), 0);
+        assert_int_equal(status_len((turns){NULL}, OK), 0);
+        (void)state;
+}
+
+static void server_error_is_recognised_in_both_versions(void **state)
+{
+        assert_true(exec_frame_is_server_error("HTTP/1.0 500", 12));
+        assert_true(exec_frame_is_server_error("HTTP/1.1 503", 12));
+        assert_false(exec_frame_is_server_error("HTTP/1.1 503", 9));
+        assert_false(exec_frame_is_server_error("HTTP/1.1 405", 12));
+        assert_false(exec_frame_is_server_error("the body 500", 12));
+        (void)state;
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                cmocka_unit_test(only_the_status_line_of_a_final_response_is_found),
+                cmocka_unit_test(server_error_is_recognised_in_both_versions),
                 cmocka_unit_test(exchange_is_idle_only_at_its_end),
                 cmocka_unit_test(anything_else_is_never_idle),
                 cmocka_unit_test(later_payload_does_not_make_a_connection_plain_http),
