@@ -81,9 +81,10 @@ def server(own_box, debs):
     own_box.configure()
     admit_myapp(own_box)
     box.put(PROGRAM, server.source)
-    (unit,) = section("A unit for a server")
+    unit, socket_unit = section("A unit for a server")
     assert "-overlap" in unit
     box.put("/etc/systemd/system/myapp.service", unit.replace(":8000", f":{server.port}"))
+    box.put("/etc/systemd/system/myapp.socket", socket_unit.replace(":8000", f":{server.port}"))
     box.sh("systemctl enable leasekeeperd myapp")
     box.reboot()
     box.wait_up()
@@ -112,6 +113,34 @@ def test_rotations_and_a_process_that_cannot_start_fail_no_request(server):
     box.sh("systemctl stop myapp")
     assert box.show("myapp", "Result", "ActiveState") == {"Result": "success", "ActiveState": "inactive"}
     assert box.try_sh("pgrep -u myapp").stdout == ""
+
+
+def test_restarts_fail_no_request_and_a_stop_closes_the_port(server):
+    box, user = server.box, server.user()
+    box.sh("mv /etc/systemd/system/myapp.socket /root && systemctl stop myapp && systemctl daemon-reload && systemctl start myapp")
+    assert server.request() == user
+    # A unit that runs without the socket unit takes it over at its next restart.
+    box.sh("mv /root/myapp.socket /etc/systemd/system && systemctl daemon-reload && systemctl restart myapp")
+    assert box.show("myapp.socket", "ActiveState") == {"ActiveState": "active"}
+    with server.flawless_traffic():
+        for _ in range(10):
+            pid = box.pid("myapp")
+            box.sh("systemctl reset-failed myapp && systemctl restart myapp")  # That resets the limit of five starts in ten seconds.
+            assert server.request() == user and box.pid("myapp") != pid
+
+    def send_until_refused():
+        while server.request():
+            pass
+
+    # The connections that wait during the stop must not start the service again.
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        senders = [pool.submit(send_until_refused) for _ in range(4)]
+        box.sh("systemctl stop myapp")
+        try:
+            wait_until("the port to close", lambda: all(sender.done() for sender in senders))
+            assert [box.show(unit, "ActiveState") for unit in ("myapp", "myapp.socket")] == [{"ActiveState": "inactive"}] * 2
+        finally:
+            box.sh("systemctl stop myapp.socket myapp")
 
 
 def test_the_unit_recovers_from_failed_starts_and_from_a_crash(server):
