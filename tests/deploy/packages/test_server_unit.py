@@ -117,10 +117,10 @@ def test_rotations_and_a_process_that_cannot_start_fail_no_request(server):
 
 def test_restarts_fail_no_request_and_a_stop_closes_the_port(server):
     box, user = server.box, server.user()
-    box.sh("mv /etc/systemd/system/myapp.socket /root && systemctl stop myapp && systemctl daemon-reload && systemctl start myapp")
+    box.sh("mv /etc/systemd/system/myapp.socket /srv && systemctl stop myapp && systemctl daemon-reload && systemctl start myapp")
     assert server.request() == user
     # A unit that runs without the socket unit takes it over at its next restart.
-    box.sh("mv /root/myapp.socket /etc/systemd/system && systemctl daemon-reload && systemctl restart myapp")
+    box.sh("mv /srv/myapp.socket /etc/systemd/system && systemctl daemon-reload && systemctl restart myapp")
     assert box.show("myapp.socket", "ActiveState") == {"ActiveState": "active"}
     with server.flawless_traffic():
         for _ in range(10):

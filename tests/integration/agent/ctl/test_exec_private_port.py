@@ -1,4 +1,5 @@
 """The private port of a program that listens on every address under leasekeeper exec -relay."""
+# ruff: noqa: F811
 
 from pathlib import Path
 

@@ -1,4 +1,5 @@
 """leasekeeper exec -relay with an inherited listening socket. The test keeps that socket open, as a socket unit does."""
+# ruff: noqa: F811
 
 import os
 import signal
