@@ -221,10 +221,15 @@ static void on_probe(const struct notes_result *r, void *arg)
 static void on_late(void *arg)
 {
         struct probe *p = arg;
+        struct rotation_status s;
+        cleanup_free char *reason = NULL;
 
         notes_cancel(p->call);
         exchange_wait(p->x, NULL);
-        reply_ready(p->x, "timed out");
+        /* Without a session, the probe only waited for a login, whose error is the real reason. */
+        rotation_status(exchange_services(p->x)->rotation, &s);
+        reason = mem_strdup(s.db_problem[0] ? s.db_problem : "timed out");
+        reply_ready(p->x, reason);
 }
 
 /* The database is asked each time: sessions that were opened once say nothing about now. Many probes share one query. */

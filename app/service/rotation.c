@@ -504,6 +504,23 @@ static bool is_issued(const struct held *h)
         return (h->version != 0 || h->in_use != 0) && !h->is_static;
 }
 
+/* Return: what is wrong with the newest version although it is in use, or "". Only the newest has a known expiry. */
+static const char *problem_in_use(const struct rotation *r, const struct held *h, const struct db_pool_status *db)
+{
+        if (h->in_use == 0 || h->in_use != h->version)
+                return "";
+        if (h == &r->held[LOGIN] && db->login_denied && !db->working)
+                return "the database refuses these credentials";
+        return h->expires_usec <= clock_realtime_usec() ? "the version in use has expired" : "";
+}
+
+static const char *problem_of(const struct rotation *r, const struct held *h, const struct db_pool_status *db)
+{
+        if (h->problem[0])
+                return h->problem;
+        return h->in_use == h->version ? problem_in_use(r, h, db) : "not verified yet";
+}
+
 void rotation_status(const struct rotation *r, struct rotation_status *ret_status)
 {
         struct rotation_status s = {
@@ -520,11 +537,13 @@ void rotation_status(const struct rotation *r, struct rotation_status *ret_statu
                         .in_use = h->in_use,
                         .expires_usec = h->expires_usec,
                         .stale = h->stale,
-                        .problem = h->problem[0] || h->in_use == h->version ? h->problem : "not verified yet",
+                        .problem = problem_of(r, h, &db),
                 };
                 s.usable = s.usable && h->resource->works(r, h);
         }
         s.username = db.username ? db.username : "";
+        s.login_problem = problem_in_use(r, &r->held[LOGIN], &db);
+        s.db_problem = db.error && !db.working ? db.error : "";
         s.has_db = db.login_version != 0 && db.place_version != 0;
         s.lacks_table = db.lacks_table;
         s.refuses_sql = db.refuses_sql;

@@ -21,13 +21,15 @@ struct rotation_secret {
         uint64_t in_use;  /* 0: none */
         uint64_t expires_usec; /* of the newest, wall clock; USEC_NEVER: does not end. Advice */
         bool stale;
-        const char *problem; /* for people: why the newest is not in use, or why there is none; "" */
+        const char *problem; /* for people: why the newest is not in use or does not work, or why there is none; "" */
 };
 
 struct rotation_status { /* borrowed until the next turn of the loop */
         struct rotation_secret secrets[ROTATION_SECRETS_MAX];
         size_t secrets_len;
         const char *username;      /* of the database, in use; "" */
+        const char *login_problem; /* For people: that user is refused or has expired; otherwise "". */
+        const char *db_problem;    /* For people: why the last login with that user failed; otherwise "". */
         bool has_db;               /* a pair of login and place is in use */
         bool lacks_table;          /* The database responds, but its table is missing or unusable. */
         bool refuses_sql;          /* It refuses the setup of a session for another reason. */

@@ -190,6 +190,8 @@ static inline int stand_set_up(enum http_transport transport)
                 .secrets = {{"db", 9, 9, USEC_NEVER, false, ""}, {"dbinfo", 3, 3, USEC_NEVER, false, ""}},
                 .secrets_len = 2,
                 .username = "v-approle-notes-x",
+                .login_problem = "",
+                .db_problem = "",
                 .has_db = true,
                 .write_problem = "",
                 .usable = true,

@@ -100,6 +100,8 @@ void rotation_status(const struct rotation *r, struct rotation_status *ret_statu
 {
         (void)r;
         *ret_status = (struct rotation_status){.username = "v-approle-notes-x",
+                                               .login_problem = "",
+                                               .db_problem = "",
                                                .has_db = true,
                                                .usable = true,
                                                .agent_connected = true,

@@ -17,7 +17,8 @@ static json_t *body_json(void)
 static void alive_needs_nothing(void **state)
 {
         (void)state;
-        stand.rotation = (struct rotation_status){.username = "", .agent_problem = "x", .serial = ""};
+        stand.rotation = (struct rotation_status){
+                .username = "", .login_problem = "", .db_problem = "", .agent_problem = "x", .serial = ""};
         assert_int_equal(ask("GET /healthz", "", NULL), 200);
         assert_string_equal(stand_body(), "{\"status\":\"ok\"}\n");
         assert_asked("");
@@ -75,6 +76,9 @@ static void a_database_that_is_silent_is_not_waited_for(void **state)
         assert_body_has("timed out");
         assert_int_equal(stand.cancelled, 1);
         assert_true(clock_monotonic_usec() - begin_usec >= PROBE_USEC);
+        stand.rotation.db_problem = "1045: Access denied";
+        assert_int_equal(ask("GET /readyz", "", NULL), 503);
+        assert_body_has("\"database: 1045: Access denied\"");
 }
 
 static void missing_table_is_named_only_if_the_probe_fails(void **state)

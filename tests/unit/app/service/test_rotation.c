@@ -615,6 +615,34 @@ static void the_agents_absence_is_warned_of_at_half_of_what_is_left(void **state
         assert_true(loop_timer_due(timer) == USEC_NEVER);
 }
 
+static void version_in_use_is_named_while_it_is_expired_or_refused(void **state)
+{
+        const struct credentials_version expired = {.name = "db", .version = 1, .expires_usec = 1};
+
+        (void)state;
+        gives_login(1);
+        gives_place(1);
+        scene.db.working = true;
+        db_says(1, 1, true, false, "");
+        assert_string_equal(status().secrets[0].problem, "");
+
+        scene.agent->on_version(&expired, scene.agent_arg);
+        assert_string_equal(status().secrets[0].problem, "the version in use has expired");
+        assert_string_equal(status().login_problem, "the version in use has expired");
+
+        scene.db.working = false;
+        db_says(1, 1, true, true, "1045: Access denied");
+        assert_string_equal(status().secrets[0].problem, "the database refuses these credentials");
+        assert_string_equal(status().db_problem, "1045: Access denied");
+        assert_string_equal(status().secrets[1].problem, "");
+
+        gives_login(2);
+        scene.db.working = true;
+        db_says(2, 1, true, false, "");
+        assert_string_equal(status().secrets[0].problem, "");
+        assert_string_equal(status().login_problem, "");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -631,6 +659,7 @@ int main(void)
                 TEST(a_certificate_is_acknowledged_after_the_swap_and_a_bad_one_is_not),
                 TEST(usable_needs_the_pair_and_a_living_certificate),
                 TEST(no_certificate_has_no_end),
+                TEST(version_in_use_is_named_while_it_is_expired_or_refused),
                 TEST(malformed_content_is_named_and_never_offered),
                 TEST(the_same_version_is_offered_again_only_where_it_is_read_again),
                 TEST(a_loss_is_named_and_what_works_is_kept),
