@@ -34,6 +34,16 @@ size_t utf8_one(const char *text, size_t len)
         return need;
 }
 
+uint32_t utf8_read(const char *text, size_t len)
+{
+        static const unsigned char lead_masks[] = {0, 0x7f, 0x1f, 0x0f, 0x07};
+        uint32_t c = (unsigned char)text[0] & lead_masks[len];
+
+        for (size_t i = 1; i < len; i++)
+                c = c << 6 | ((unsigned char)text[i] & 0x3f);
+        return c;
+}
+
 size_t utf8_write(uint32_t c, char out[4])
 {
         static const unsigned char leads[] = {0, 0, 0xc0, 0xe0, 0xf0};

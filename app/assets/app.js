@@ -1,11 +1,13 @@
-/* app/assets/app.js: keeps the credential panel and the relative times of the page fresh. Without it the page works as it came. */
+/* app/assets/app.js: refreshes the credentials and the relative times, and keeps the draft. The page also works without it. */
+// biome-ignore lint/suspicious/noRedundantUseStrict: The page loads this file as a classic script, not as a module.
 "use strict";
 
 (() => {
         const EVERY_MSEC = 3000, GIVE_UP_MSEC = 2500;
         const UNITS = [[365 * 86400, "year"], [30 * 86400, "month"], [86400, "day"], [3600, "hour"], [60, "minute"], [1, "second"]];
         const panel = document.getElementById("panel"), inUse = document.getElementById("in-use"), news = document.getElementById("news");
-        let isLost = false;
+        const clockOffset = list => Number(list.dataset.now) - Date.now();
+        let isLost = false, offsetMsec = clockOffset(inUse);
 
         /* In the words of add_relative() in page_html.c. */
         function relative(then, now, isExpiry) {
@@ -19,11 +21,29 @@
         }
 
         function freshenTimes() {
+                const now = Date.now() + offsetMsec;
+
                 for (const time of document.querySelectorAll("time")) {
-                        const text = relative(Date.parse(time.dateTime), Date.now(), time.classList.contains("expiry"));
+                        const text = relative(Date.parse(time.dateTime), now, time.classList.contains("expiry"));
 
                         if (time.textContent !== text)
                                 time.textContent = text;
+                }
+        }
+
+        /* Replaces only the nodes that differ, so that a selection in the others survives. */
+        function updateChildren(parent, fresh) {
+                const nodes = [...fresh.childNodes];
+
+                if (nodes.length !== parent.childNodes.length) {
+                        parent.replaceChildren(...nodes);
+                        return;
+                }
+                for (const [i, old] of [...parent.childNodes].entries()) {
+                        if (old.cloneNode().isEqualNode(nodes[i].cloneNode()))
+                                updateChildren(old, nodes[i]);
+                        else
+                                old.replaceWith(nodes[i]);
                 }
         }
 
@@ -52,8 +72,9 @@
                         const fresh = new DOMParser().parseFromString(await answer.text(), "text/html").body;
                         const before = versions(panel), after = versions(fresh);
 
-                        inUse.replaceChildren(...fresh.querySelector("dl").childNodes);
-                        panel.replaceChildren(fresh.querySelector("table"));
+                        offsetMsec = clockOffset(fresh.querySelector("dl"));
+                        updateChildren(inUse, fresh.querySelector("dl"));
+                        updateChildren(panel.querySelector("table"), fresh.querySelector("table"));
                         if (isLost)
                                 news.textContent = "The service answers again.";
                         isLost = false;
@@ -69,5 +90,57 @@
         document.addEventListener("visibilitychange", refresh);
         setInterval(refresh, EVERY_MSEC);
         setInterval(freshenTimes, 1000);
-        freshenTimes();
+        /* After Back, the page comes from the browser's cache, with the credentials and the clock of that time. */
+        if (performance.getEntriesByType("navigation")[0]?.type === "back_forward")
+                refresh();
+})();
+
+/*
+ * A draft is a text together with the key of its form. The server saves each such pair only once, so the two are always restored
+ * together. The tab's storage has the latest draft, for paging and reloads. Each history entry has its own, for Back.
+ */
+(() => {
+        const form = document.querySelector("form"), {text, key} = form.elements;
+        const draft = () => ({text: text.value, key: key.value});
+
+        /* In the words of http_notes_text_fault(). The server cannot return a text that is too large to receive. */
+        function checkLength() {
+                const max = Number(text.dataset.max), excess = [...text.value].length - max;
+                const message = `The text is too long by ${excess} character${excess === 1 ? "" : "s"}. The limit is ${max}.`;
+
+                text.setCustomValidity(excess > 0 ? message : "");
+        }
+
+        function keepInTab() {
+                sessionStorage.setItem("draft", JSON.stringify(draft()));
+        }
+
+        function keepInHistory() {
+                history.replaceState(draft(), "");
+        }
+
+        function restore() {
+                let latest = JSON.parse(sessionStorage.getItem("draft"));
+
+                if (latest?.key === new URLSearchParams(location.search).get("saved")) {
+                        sessionStorage.removeItem("draft");
+                        latest = null;
+                }
+                const chosen = history.state && history.state.key !== latest?.key ? history.state : latest;
+
+                /* After an error, the server has already put the text and its key into the form. */
+                if (!chosen?.text || document.getElementById("fault"))
+                        return;
+                text.value = chosen.text;
+                key.value = chosen.key;
+                keepInHistory();
+                checkLength();
+        }
+
+        text.addEventListener("input", checkLength);
+        text.addEventListener("input", keepInTab);
+        text.addEventListener("change", keepInHistory);
+        form.addEventListener("submit", keepInTab);
+        form.addEventListener("submit", keepInHistory);
+        restore();
 })();

@@ -69,15 +69,20 @@ char *csrf_set_cookie(const char *id, bool is_tls)
         return mem_printf(COOKIE_HTTP "=%s; Path=/; HttpOnly; SameSite=Strict", id);
 }
 
-void csrf_token(const char *id, char ret_token[CSRF_TOKEN_LEN + 1])
+void csrf_hash(const char *text, char ret_hex[CSRF_TOKEN_LEN + 1])
 {
         unsigned char hash[CSRF_TOKEN_LEN / 2];
 
-        if (!EVP_Digest(id, strlen(id), hash, NULL, EVP_sha256(), NULL)) {
+        if (!EVP_Digest(text, strlen(text), hash, NULL, EVP_sha256(), NULL)) {
                 log_error("OpenSSL has no SHA-256; exiting");
                 exit(1);
         }
-        hex_write(hash, sizeof(hash), ret_token);
+        hex_write(hash, sizeof(hash), ret_hex);
+}
+
+void csrf_token(const char *id, char ret_token[CSRF_TOKEN_LEN + 1])
+{
+        csrf_hash(id, ret_token);
 }
 
 bool csrf_check(const char *id, const char *token, size_t len)

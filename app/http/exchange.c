@@ -3,6 +3,7 @@
 
 #include "app/http/exchange.h"
 #include "app/http/hosts.h"
+#include "app/http/page_html.h"
 #include "app/service/notes.h"
 #include "app/service/tls.h"
 #include "common/buf.h"
@@ -84,6 +85,18 @@ const struct services *exchange_services(const struct exchange *x)
 bool exchange_is_tls(const struct exchange *x)
 {
         return http_conn_is_tls(http_request_conn(x->req));
+}
+
+bool exchange_wants_page(const struct http_request *req, enum http_route route)
+{
+        static const char api[] = "/api/";
+        const char *accept = http_request_header(req, "Accept");
+
+        if (!accept || !strstr(accept, "text/html"))
+                return false;
+        if (route == ROUTE_NONE)
+                return strncmp(http_request_path(req), api, sizeof(api) - 1) != 0;
+        return route == ROUTE_PAGE || route == ROUTE_FORM;
 }
 
 /* Browsers say so, by Fetch Metadata or by the Origin of what is no plain reading (Fetch 3.2); other clients say neither. */
@@ -216,10 +229,17 @@ char *problem_text(int status, const char *type, const char *detail, const char 
 void exchange_problem_with(struct exchange *x, int status, const char *type, const char *detail, const char *member,
                            const char *value)
 {
-        cleanup_free char *text = problem_text(status, type, detail, member, value);
+        cleanup_free char *text = NULL;
 
         if (status == 503 || status == 429)
                 exchange_header(x, "Retry-After", "1");
+        if (exchange_wants_page(x->req, x->route)) {
+                text = page_html_error(http_status_text(status), detail);
+                exchange_header(x, "Content-Security-Policy", PAGE_POLICY);
+                exchange_reply(x, status, PAGE_TYPE, text, strlen(text));
+                return;
+        }
+        text = problem_text(status, type, detail, member, value);
         exchange_reply(x, status, PROBLEM_TYPE, text, strlen(text));
 }
 

@@ -40,6 +40,7 @@ struct exchange *exchange_new(const struct services *services, struct http_reque
 struct http_request *exchange_request(const struct exchange *x); /* borrowed until the answer */
 const struct services *exchange_services(const struct exchange *x);
 bool exchange_is_tls(const struct exchange *x);
+bool exchange_wants_page(const struct http_request *req, enum http_route route); /* A browser asks, and not for the API. */
 /* Return: NULL, or a static message for the user if the browser's headers show that another site may have sent the request. */
 const char *exchange_origin_error(const struct exchange *x);
 void exchange_wait(struct exchange *x, struct notes_call *call); /* NULL: it has called back. Gets what is left of the time */
@@ -53,6 +54,7 @@ void exchange_reply(struct exchange *x, int status, const char *type, const void
 void exchange_reply_cached(struct exchange *x, const char *caching, const char *type, const char *body, size_t len,
                            const char *etag);
 void exchange_not_allowed(struct exchange *x, const char *allow); /* OPTIONS: 204, others 405; both with Allow */
+/* A problem is sent as HTML if exchange_wants_page(). */
 void exchange_problem(struct exchange *x, int status, const char *type, const char *detail);
 void exchange_problem_with(struct exchange *x, int status, const char *type, const char *detail, const char *member,
                            const char *value);

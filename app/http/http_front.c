@@ -7,6 +7,7 @@
 #include "app/http/http_health.h"
 #include "app/http/http_notes.h"
 #include "app/http/http_page.h"
+#include "app/http/page_html.h"
 #include "common/clock.h"
 #include "common/http/server/http_server.h"
 #include "common/log.h"
@@ -109,6 +110,8 @@ static void on_request(struct http_request *req, void *arg)
                 route->get(x);
         else if (route->post && method == HTTP_POST)
                 route->post(x);
+        else if (route->route == ROUTE_FORM && method == HTTP_GET && exchange_wants_page(req, route->route))
+                http_page_redirect(x, "/"); /* The address bar shows the form's target after an error. */
         else if (route->route == ROUTE_READYZ && method == HTTP_OPTIONS) { /* HAProxy checks with OPTIONS by default. */
                 exchange_header(x, "Allow", allowed(route));
                 route->get(x);
@@ -125,6 +128,16 @@ static bool is_vital(const struct http_request *req, void *arg)
         return route == ROUTE_HEALTHZ || route == ROUTE_READYZ || route == ROUTE_METRICS;
 }
 
+static bool is_oversized_form(const struct http_conn *conn, int status)
+{
+        const struct http_request *req;
+
+        if (status != 413)
+                return false;
+        req = http_conn_refused_request(conn);
+        return exchange_wants_page(req, find_route(http_request_path(req))->route);
+}
+
 static char *refusal(const struct http_conn *conn, int status, const char *detail, const char **ret_type, void *arg)
 {
         struct front *f = arg;
@@ -139,6 +152,11 @@ static char *refusal(const struct http_conn *conn, int status, const char *detai
 
         http_stats_count(f->services.stats, ROUTE_REFUSED, HTTP_OTHER, status, 0);
         log_fields(f->services.access_log ? LOG_LEVEL_INFO : LOG_LEVEL_DEBUG, "request", fields, array_len(fields));
+        if (is_oversized_form(conn, status)) {
+                *ret_type = PAGE_TYPE;
+                return page_html_error("The text is too long",
+                                       "The task was not saved. Go back in your browser to shorten it.");
+        }
         *ret_type = PROBLEM_TYPE;
         return problem_text(status, NULL, detail, NULL, NULL);
 }

@@ -18,17 +18,22 @@
 
 #define JSON_TYPE "application/json"
 
-const char *http_notes_text_fault(const char *text, size_t len)
+char *http_notes_text_fault(const char *text, size_t len)
 {
+        size_t chars, excess;
+
         if (!utf8_is_valid(text, len))
-                return "The text is not valid UTF-8.";
+                return mem_strdup("The text is not valid UTF-8.");
         if (memchr(text, '\0', len))
-                return "The text must not contain the character U+0000.";
+                return mem_strdup("The text must not contain the character U+0000.");
         if (len == 0)
-                return "The text is empty; write 1 to 4096 characters.";
-        if (utf8_chars(text, len) > NOTE_TEXT_CHARS_MAX)
-                return "The text is too long; write 1 to 4096 characters.";
-        return NULL;
+                return mem_printf("The text is empty; write 1 to %d characters.", NOTE_TEXT_CHARS_MAX);
+        chars = utf8_chars(text, len);
+        if (chars <= NOTE_TEXT_CHARS_MAX)
+                return NULL;
+        excess = chars - NOTE_TEXT_CHARS_MAX;
+        return mem_printf("The text is too long by %zu character%s. The limit is %d.", excess, excess == 1 ? "" : "s",
+                          NOTE_TEXT_CHARS_MAX);
 }
 
 bool http_notes_is_key(const char *key)
@@ -43,6 +48,7 @@ bool http_notes_is_key(const char *key)
         return true;
 }
 
+/* An earlier request with the same key may have written the note, so each message speaks only of this request. */
 void http_notes_refuse(struct exchange *x, const struct notes_result *r)
 {
         switch (r->outcome) {
@@ -52,8 +58,9 @@ void http_notes_refuse(struct exchange *x, const struct notes_result *r)
                                  "This Idempotency-Key was used for another text; use a new key for a new note.");
                 return;
         case NOTE_OVERLOADED:
-                exchange_problem(x, 429, NULL,
-                                 "Too many requests are waiting for the database; nothing was written. Try again.");
+                exchange_problem(
+                        x, 429, NULL,
+                        "Too many requests are waiting for the database; this request wrote nothing. Try again.");
                 return;
         case NOTE_UNKNOWN:
                 exchange_problem_with(
@@ -65,8 +72,17 @@ void http_notes_refuse(struct exchange *x, const struct notes_result *r)
         default:
                 /* Why, with hosts and names in it, is the operator's: the log and /readyz have it. */
                 exchange_problem(x, 503, NULL,
-                                 "The database cannot be used at the moment; nothing was written. Try again.");
+                                 "The database cannot be used at the moment; this request wrote nothing. Try again.");
         }
+}
+
+/* Return: true if the request has a query, and has therefore been refused. */
+static bool refuse_query(struct exchange *x)
+{
+        if (http_request_query(exchange_request(x))[0] == '\0')
+                return false;
+        exchange_problem(x, 400, NULL, "This request takes no query parameters.");
+        return true;
 }
 
 /* --- list --- */
@@ -92,6 +108,8 @@ void http_notes_list(struct exchange *x)
         struct query_page page;
         const char *fault = query_page_read(http_request_query(exchange_request(x)), &page);
 
+        if (!fault && page.has_others)
+                fault = "The query has an unknown parameter; only \"limit\" and \"before\" are allowed.";
         if (fault)
                 exchange_problem(x, 400, NULL, fault);
         else
@@ -128,6 +146,8 @@ void http_notes_get(struct exchange *x)
         const char *whole = http_request_path(exchange_request(x)) + strlen("/api/v1/notes/");
         uint64_t id;
 
+        if (refuse_query(x))
+                return;
         /* One note has one address: "007" and "7/" are none. */
         if (text != whole || text[0] == '0' || parse_u64(text, strlen(text), INT64_MAX, &id) < 0)
                 exchange_problem(x, 404, NULL, "There is no such note.");
@@ -155,12 +175,12 @@ static void on_add(const struct notes_result *r, void *arg)
         exchange_reply(x, r->outcome == NOTE_CREATED ? 201 : 200, JSON_TYPE, body.data, body.len);
 }
 
-/* application/json, alone or with charset=utf-8 (RFC 8259, 11 knows no parameter, but clients send that one). */
+/* application/json, alone or with charset=utf-8 or utf8 (RFC 8259, 11 knows no parameter, but clients send that one). */
 static bool is_json_type(const char *type)
 {
         static const char json[] = "application/json", charset[] = "charset=";
+        static const char *const names[] = {"utf-8", "utf8", "\"utf-8\"", "\"utf8\""};
         size_t len = sizeof(json) - 1;
-        const char *value;
 
         if (!type || strncasecmp(type, json, len) != 0)
                 return false;
@@ -176,9 +196,12 @@ static bool is_json_type(const char *type)
         if (strncasecmp(type, charset, sizeof(charset) - 1) != 0)
                 return false;
         type += sizeof(charset) - 1;
-        value = *type == '"' ? "\"utf-8\"" : "utf-8";
-        len = strlen(value);
-        return strncasecmp(type, value, len) == 0 && type[len + strspn(type + len, "; \t")] == '\0';
+        for (size_t i = 0; i < array_len(names); i++) {
+                len = strlen(names[i]);
+                if (strncasecmp(type, names[i], len) == 0)
+                        return type[len + strspn(type + len, "; \t")] == '\0';
+        }
+        return false;
 }
 
 /* Head first, then the JSON, then what it says. Return: 0, or the status with *ret_fault (new). */
@@ -187,7 +210,7 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
         struct http_request *req = exchange_request(x);
         const char *key = http_request_header(req, "Idempotency-Key"),
                    *encoding = http_request_header(req, "Content-Encoding");
-        const char *text, *member, *fault;
+        const char *text, *member;
         char error[160];
         const char *bytes;
         json_t *value;
@@ -235,9 +258,8 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
                 *ret_fault = mem_strdup("The body must have the member \"text\", a string.");
                 return 400;
         }
-        fault = http_notes_text_fault(text, json_string_length(json_object_get(*ret_body, "text")));
-        *ret_fault = mem_strdup(fault);
-        return fault ? 400 : 0;
+        *ret_fault = http_notes_text_fault(text, json_string_length(json_object_get(*ret_body, "text")));
+        return *ret_fault ? 400 : 0;
 }
 
 void http_notes_add(struct exchange *x)
@@ -252,6 +274,8 @@ void http_notes_add(struct exchange *x)
                 exchange_problem(x, 403, NULL, origin_error);
                 return;
         }
+        if (refuse_query(x))
+                return;
         status = read_add(x, &body, &fault);
         if (status != 0) {
                 exchange_problem(x, status, NULL, fault);

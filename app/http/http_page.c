@@ -17,8 +17,11 @@
 #include "common/encoding.h"
 #include "common/http/server/http_server.h"
 #include "common/mem.h"
+#include "common/utf8.h"
 
 #define NOTES_SHOWN 20
+#define OUTCOME_UNKNOWN                                                                                                \
+        ", so it is not known whether the task is saved. Press \"Add task\" again: it is not saved twice."
 
 /* What the page will show; filled step by step until it is sent. */
 struct page {
@@ -28,8 +31,10 @@ struct page {
         char *fault;
         char *typed;
         size_t typed_len;
-        char *key; /* of the form that was sent; NULL: a fresh one is made */
+        char *key;          /* of the form that was sent; NULL: a fresh one is made */
+        bool is_key_reused; /* The form's key belongs to another text. */
         uint64_t before;
+        char *newer; /* see struct page_view */
 };
 
 static void free_page(void *data)
@@ -39,6 +44,7 @@ static void free_page(void *data)
         mem_free(p->fault);
         mem_free(p->typed);
         mem_free(p->key);
+        mem_free(p->newer);
         mem_free(p);
 }
 
@@ -78,6 +84,7 @@ static void send_page(struct exchange *x, const struct notes_result *r, const ch
                 .notes = r ? r->items : NULL,
                 .notes_len = r ? r->len : 0,
                 .before = p->before,
+                .newer = p->newer,
                 .next = r ? r->next : 0,
                 .notice = notice,
                 .rotation = &rotation,
@@ -93,12 +100,15 @@ static void send_page(struct exchange *x, const struct notes_result *r, const ch
 
                 exchange_header(x, "Set-Cookie", cookie);
         }
-        exchange_header(x, "Content-Security-Policy",
-                        "default-src 'none'; script-src 'self'; connect-src 'self'; style-src 'self'; img-src 'self'; "
-                        "form-action 'self'; base-uri 'none'; frame-ancestors 'none'");
+        exchange_header(x, "Content-Security-Policy", PAGE_POLICY);
+        /*
+         * After Back, a browser restores the text that was typed. With no-store it would also fetch a form with a new key, which
+         * saves that text again. With no-cache it shows the stored form, and asks the server on every other visit.
+         */
+        exchange_header(x, "Cache-Control", "private, no-cache");
         if (p->status == 503 || p->status == 429)
                 exchange_header(x, "Retry-After", "1");
-        exchange_reply(x, p->status, "text/html; charset=utf-8", out.data, out.len);
+        exchange_reply(x, p->status, PAGE_TYPE, out.data, out.len);
 }
 
 static void on_list(const struct notes_result *r, void *arg)
@@ -130,8 +140,10 @@ static void show(struct exchange *x)
         exchange_wait(x, notes_list(exchange_services(x)->notes, NOTES_SHOWN, p->before, on_list, x));
 }
 
+/* Unlike the API, the page ignores unknown parameters, because other sites add them to links. */
 void http_page_get(struct exchange *x)
 {
+        struct page *p;
         struct query_page query;
         const char *fault = query_page_read(http_request_query(exchange_request(x)), &query);
 
@@ -139,8 +151,16 @@ void http_page_get(struct exchange *x)
                 exchange_problem(x, 400, NULL, fault);
                 return;
         }
-        begin(x)->before = query.before;
+        p = begin(x);
+        p->before = query.before;
+        p->newer = http_request_param(exchange_request(x), "newer");
         show(x);
+}
+
+void http_page_redirect(struct exchange *x, const char *location)
+{
+        exchange_header(x, "Location", location);
+        exchange_reply(x, 303, NULL, NULL, 0);
 }
 
 /* --- the form --- */
@@ -216,71 +236,118 @@ static int read_form(const char *body, size_t len, struct form *ret_form)
         return 0;
 }
 
+/*
+ * The address names the form that was saved. That tells app.js which draft to forget, and it keeps the next page from replacing
+ * the form's own page in the browser's cache. The fragment moves the focus to the note.
+ */
+static void lead_to_note(struct exchange *x, uint64_t id)
+{
+        struct buf location __attribute__((cleanup(buf_done))) = BUF_INIT;
+        struct page *p = exchange_data(x);
+
+        buf_char(&location, '/');
+        if (p->key) {
+                buf_str(&location, "?saved=");
+                buf_percent(&location, p->key, NULL);
+                buf_printf(&location, "#note-%llu", (unsigned long long)id);
+        }
+        http_page_redirect(x, buf_text(&location));
+}
+
+static void on_add(const struct notes_result *r, void *arg);
+
+/* Another text in a used form is another note. Its key derives from the form and the text, so it too is saved only once. */
+static void add_edited(struct exchange *x)
+{
+        struct page *p = exchange_data(x);
+        cleanup_free char *both = mem_printf("%s\n%s", p->key, p->typed);
+        char key[CSRF_TOKEN_LEN + 1];
+
+        _Static_assert(CSRF_TOKEN_LEN <= NOTE_KEY_MAX, "a hash must fit in a key");
+        csrf_hash(both, key);
+        p->is_key_reused = true;
+        exchange_wait(x, notes_add(exchange_services(x)->notes, p->typed, p->typed_len, key, on_add, x));
+}
+
+/* Even if this request wrote nothing, an earlier one from the same form may have. So no message says that nothing was written. */
 static void on_add(const struct notes_result *r, void *arg)
 {
         struct exchange *x = arg;
         struct page *p = exchange_data(x);
 
         exchange_wait(x, NULL);
-        switch (r->outcome) {
-        case NOTE_CREATED:
-        case NOTE_OK: /* the form was sent twice: the note is there once */
-                exchange_header(x, "Location", "/");
-                exchange_reply(x, 303, NULL, NULL, 0);
+        if (r->outcome == NOTE_CREATED || r->outcome == NOTE_OK) {
+                lead_to_note(x, r->items[0].id);
                 return;
-        case NOTE_KEY_REUSED:
-                /* The user went back and wrote another text into the same form: that is another note. */
-                p->key = mem_free(p->key);
-                exchange_wait(x, notes_add(exchange_services(x)->notes, p->typed, p->typed_len, NULL, on_add, x));
-                return;
-        case NOTE_UNKNOWN:
-                if (!p->key && r->key)
-                        p->key = mem_strdup(r->key);
-                set_fault(
-                        p, 503,
-                        "The connection to the database broke before it was known whether the task was written. Press "
-                        "\"Add task\" again: it is not written twice.");
-                break;
-        case NOTE_OVERLOADED:
-                set_fault(p, 429,
-                          "Too many requests are waiting for the database; nothing was written. Press \"Add task\" "
-                          "again.");
-                break;
-        default:
-                set_fault(p, 503,
-                          "The database cannot be used at the moment; nothing was written. Press \"Add task\" again.");
         }
+        if (r->outcome == NOTE_KEY_REUSED && !p->is_key_reused) {
+                add_edited(x);
+                return;
+        }
+        if (r->outcome == NOTE_UNKNOWN && !p->key)
+                p->key = mem_strdup(r->key);
+        if (r->outcome == NOTE_OVERLOADED)
+                set_fault(p, 429, "Too many requests are waiting for the database" OUTCOME_UNKNOWN);
+        else
+                set_fault(p, 503, "The database cannot be used at the moment" OUTCOME_UNKNOWN);
         send_page(x, NULL, "The tasks cannot be read at the moment.");
+}
+
+/* White space, control characters, zero-width characters and marks of direction leave nothing to see. */
+static bool is_invisible(uint32_t c)
+{
+        static const struct {
+                uint32_t first, last;
+        } ranges[] = {{0x01, 0x20},     {0x7f, 0xa0},     {0xad, 0xad},     {0x61c, 0x61c},   {0x1680, 0x1680},
+                      {0x180e, 0x180e}, {0x2000, 0x200f}, {0x2028, 0x202f}, {0x205f, 0x206f}, {0x3000, 0x3000},
+                      {0x3164, 0x3164}, {0xfe00, 0xfe0f}, {0xfeff, 0xfeff}};
+
+        for (size_t i = 0; i < array_len(ranges); i++)
+                if (c >= ranges[i].first && c <= ranges[i].last)
+                        return true;
+        return false;
+}
+
+static bool is_blank(const char *text, size_t len)
+{
+        for (size_t at = 0, used; at < len; at += used) {
+                used = utf8_one(text + at, len - at);
+                if (used == 0 || !is_invisible(utf8_read(text + at, used)))
+                        return false;
+        }
+        return true;
 }
 
 static void take_form(struct exchange *x, struct form *f)
 {
         struct page *p = begin(x);
+        cleanup_free char *text_fault = NULL;
         const char *fault = exchange_origin_error(x);
 
         if (!fault && (p->is_new_id || !f->token || !csrf_check(p->id, f->token, f->token_len)))
-                fault = "This form has expired, or your browser blocks cookies; nothing was written. Your text is "
-                        "still here: press \"Add task\" again.";
+                fault = "This form has expired, or your browser blocks cookies. Your text is still here: press "
+                        "\"Add task\" again.";
         p->typed = f->text;
         p->typed_len = f->text_len;
         f->text = NULL;
+        /* Every error keeps the key, because the text may have been saved under it already. */
+        if (f->key && http_notes_is_key(f->key)) {
+                p->key = f->key;
+                f->key = NULL;
+        }
         if (fault) {
                 set_fault(p, 403, fault);
                 show(x);
                 return;
         }
         /* The API stores any text, but a task of only white space would be an empty line on the page. */
-        if (p->typed && strspn(p->typed, " \t\r\n") == p->typed_len)
+        if (p->typed && is_blank(p->typed, p->typed_len))
                 p->typed_len = 0;
-        fault = http_notes_text_fault(p->typed ? p->typed : "", p->typed_len);
-        if (fault) {
-                set_fault(p, 400, fault);
+        text_fault = http_notes_text_fault(p->typed ? p->typed : "", p->typed_len);
+        if (text_fault) {
+                set_fault(p, 400, text_fault);
                 show(x);
                 return;
-        }
-        if (f->key && http_notes_is_key(f->key)) {
-                p->key = f->key;
-                f->key = NULL;
         }
         exchange_wait(x, notes_add(exchange_services(x)->notes, p->typed, p->typed_len, p->key, on_add, x));
 }
@@ -293,7 +360,7 @@ static bool is_form_type(const char *type)
         return type && strncasecmp(type, form, len) == 0 && (type[len] == '\0' || type[len] == ';' || type[len] == ' ');
 }
 
-/* 303 to / once the note is written. Faults are shown beside the form, and what was typed stays in it. */
+/* 303 to the page once the note is written. Faults are shown beside the form, and what was typed stays in it. */
 void http_page_post(struct exchange *x)
 {
         struct http_request *req = exchange_request(x);
@@ -328,7 +395,7 @@ void http_page_credentials(struct exchange *x)
 
         rotation_status(exchange_services(x)->rotation, &rotation);
         page_html_credentials(&out, &rotation, clock_realtime_usec());
-        exchange_reply(x, 200, "text/html; charset=utf-8", out.data, out.len);
+        exchange_reply(x, 200, PAGE_TYPE, out.data, out.len);
 }
 
 void http_page_script(struct exchange *x)

@@ -6,6 +6,7 @@ struct exchange;
 
 void http_page_get(struct exchange *x);
 void http_page_post(struct exchange *x);
+void http_page_redirect(struct exchange *x, const char *location); /* with 303 */
 void http_page_credentials(struct exchange *x); /* GET /credentials: the table alone, for the page's script */
 void http_page_script(struct exchange *x);
 void http_page_style(struct exchange *x);

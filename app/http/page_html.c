@@ -7,6 +7,10 @@
 #include "app/service/rotation.h"
 #include "common/buf.h"
 #include "common/clock.h"
+#include "common/mem.h"
+
+/* An address remembers about this many bytes of the newer pages, so that it cannot grow without limit. */
+#define NEWER_LEN_MAX 512
 
 static void html(struct buf *out, const char *text)
 {
@@ -56,12 +60,16 @@ static void add_form(struct buf *out, const struct page_view *v)
 {
         buf_str(out, "<section aria-labelledby=\"add\">\n<h2 id=\"add\">Add a task</h2>\n");
         if (v->fault) {
-                buf_str(out, "<p class=\"fault\" id=\"fault\" role=\"alert\">");
+                buf_str(out, "<p class=\"fault\" id=\"fault\" role=\"alert\" tabindex=\"-1\" autofocus>");
                 html(out, v->fault);
                 buf_str(out, "</p>\n");
         }
-        buf_str(out, "<form method=\"post\" action=\"/notes\">\n<label for=\"text\">Task</label>\n"
-                     "<textarea id=\"text\" name=\"text\" rows=\"3\" dir=\"auto\" required aria-describedby=\"");
+        /* maxlength would silently cut a pasted text, so app.js checks the length instead. */
+        buf_printf(out,
+                   "<form method=\"post\" action=\"/notes\">\n<label for=\"text\">Task</label>\n"
+                   "<textarea id=\"text\" name=\"text\" rows=\"3\" dir=\"auto\" required data-max=\"%d\" "
+                   "aria-describedby=\"",
+                   NOTE_TEXT_CHARS_MAX);
         buf_str(out, v->fault ? "fault help\" aria-invalid=\"true\">\n" : "help\">\n");
         /* The line feed after the tag is dropped by browsers: a text that begins with one keeps its own. */
         buf_html(out, v->typed ? v->typed : "", v->typed_len);
@@ -71,6 +79,43 @@ static void add_form(struct buf *out, const struct page_view *v)
                    NOTE_TEXT_CHARS_MAX, v->token);
         html(out, v->key);
         buf_str(out, "\">\n<button type=\"submit\">Add task</button>\n</form>\n</section>\n");
+}
+
+static void add_page_link(struct buf *out, const char *rel, const char *label, const char *before, size_t before_len,
+                          const char *newer)
+{
+        buf_printf(out, "<a rel=\"%s\" href=\"/?before=%.*s", rel, (int)before_len, before);
+        if (newer[0])
+                buf_printf(out, "&amp;newer=%s", newer);
+        buf_printf(out, "\">%s</a> ", label);
+}
+
+static void add_older_link(struct buf *out, const struct page_view *v, const char *newer)
+{
+        cleanup_free char *next = mem_printf("%llu", (unsigned long long)v->next);
+        cleanup_free char *passed = mem_printf("%llu%s%s", (unsigned long long)v->before, newer[0] ? "," : "", newer);
+        char *excess = strlen(passed) > NEWER_LEN_MAX ? strchr(passed + NEWER_LEN_MAX, ',') : NULL;
+
+        if (excess)
+                *excess = '\0';
+        add_page_link(out, "next", "Older tasks", next, strlen(next), v->before ? passed : "");
+}
+
+static void add_page_links(struct buf *out, const struct page_view *v)
+{
+        /* The list comes from the address, and is printed without escaping. */
+        bool has_newer = v->before && v->newer && v->newer[strspn(v->newer, "0123456789,")] == '\0';
+        const char *newer = has_newer ? v->newer : "";
+        size_t len = strcspn(newer, ",");
+
+        buf_str(out, "<nav aria-label=\"Pages of tasks\">");
+        if (v->before)
+                buf_str(out, "<a href=\"/\">Newest tasks</a> ");
+        if (len > 0)
+                add_page_link(out, "prev", "Newer tasks", newer, len, newer[len] ? newer + len + 1 : "");
+        if (v->next)
+                add_older_link(out, v, newer);
+        buf_str(out, "</nav>\n");
 }
 
 static void add_notes(struct buf *out, const struct page_view *v)
@@ -86,7 +131,8 @@ static void add_notes(struct buf *out, const struct page_view *v)
         } else {
                 buf_str(out, "<ol class=\"notes\">\n");
                 for (size_t i = 0; i < v->notes_len; i++) {
-                        buf_printf(out, "<li id=\"note-%llu\"><p class=\"text\">", (unsigned long long)v->notes[i].id);
+                        buf_printf(out, "<li id=\"note-%llu\" tabindex=\"-1\"><p class=\"text\">",
+                                   (unsigned long long)v->notes[i].id);
                         buf_html(out, v->notes[i].text, v->notes[i].text_len);
                         buf_str(out, "</p><p class=\"meta\">");
                         add_time(out, TIME_EVENT, v->notes[i].created_usec, v->now_usec);
@@ -94,14 +140,8 @@ static void add_notes(struct buf *out, const struct page_view *v)
                 }
                 buf_str(out, "</ol>\n");
         }
-        if (v->before || v->next) {
-                buf_str(out, "<nav aria-label=\"Pages of tasks\">");
-                if (v->before)
-                        buf_str(out, "<a href=\"/\">Newest tasks</a> ");
-                if (v->next)
-                        buf_printf(out, "<a href=\"/?before=%llu\">Older tasks</a>", (unsigned long long)v->next);
-                buf_str(out, "</nav>\n");
-        }
+        if (v->before || v->next)
+                add_page_links(out, v);
         buf_str(out, "</section>\n");
 }
 
@@ -127,7 +167,7 @@ static void add_secret(struct buf *out, const struct rotation_secret *s, uint64_
         else
                 add_time(out, TIME_EXPIRY, s->expires_usec, now_usec);
         buf_str(out, "</td><td>");
-        if (s->in_use && s->in_use == s->version) {
+        if (s->in_use && s->in_use == s->version && !s->problem[0]) {
                 buf_printf(out, "<span class=\"good\">in use%s</span>", s->stale ? ", not renewed at the moment" : "");
         } else {
                 buf_str(out, "<span class=\"bad\">");
@@ -166,9 +206,17 @@ static void add_secrets(struct buf *out, const struct rotation_status *r, uint64
 
 static void add_in_use(struct buf *out, const struct rotation_status *r, uint64_t now_usec)
 {
-        buf_str(out, "<dl id=\"in-use\">\n<dt>Database user</dt><dd><code id=\"db-user\">");
+        /* app.js measures times by this clock, because the browser's may be wrong. */
+        buf_printf(out, "<dl id=\"in-use\" data-now=\"%llu\">\n<dt>Database user</dt><dd><code id=\"db-user\">",
+                   (unsigned long long)(now_usec / USEC_PER_MSEC));
         html(out, r->username[0] ? r->username : "none");
-        buf_str(out, "</code></dd>\n");
+        buf_str(out, "</code>");
+        if (r->login_problem[0]) {
+                buf_str(out, " <span class=\"bad\">(");
+                html(out, r->login_problem);
+                buf_str(out, ")</span>");
+        }
+        buf_str(out, "</dd>\n");
         if (r->has_tls)
                 add_certificate(out, r, now_usec);
         buf_str(out, "<dt>Agent</dt><dd>");
@@ -219,16 +267,35 @@ static void add_introduction(struct buf *out, const struct rotation_status *r)
                              "When they change, the app switches without failing a request.</p>\n");
 }
 
-/* Landmarks, labels and one order of headings, for screen readers. Every text that came from outside is escaped. */
-void page_html(struct buf *out, const struct page_view *v)
+/* The head stays open, for the caller to add to it. */
+static void begin_head(struct buf *out, bool is_error)
 {
         buf_str(out, "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n");
-        buf_printf(out, "<title>%sTasks - Leasekeeper notes</title>\n", v->fault ? "Error: " : "");
+        buf_printf(out, "<title>%sTasks - Leasekeeper notes</title>\n", is_error ? "Error: " : "");
         buf_str(out, "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n"
                      "<meta name=\"color-scheme\" content=\"light dark\">\n"
                      "<link rel=\"stylesheet\" href=\"/style.css\">\n"
-                     "<script src=\"/app.js\" defer></script>\n"
-                     "<link rel=\"icon\" href=\"/favicon.svg\" type=\"image/svg+xml\">\n</head>\n<body>\n"
+                     "<link rel=\"icon\" href=\"/favicon.svg\" type=\"image/svg+xml\">\n");
+}
+
+char *page_html_error(const char *title, const char *detail)
+{
+        struct buf out = BUF_INIT;
+
+        begin_head(&out, true);
+        buf_str(&out, "</head>\n<body>\n<main>\n<h1>");
+        html(&out, title);
+        buf_str(&out, "</h1>\n<p>");
+        html(&out, detail);
+        buf_str(&out, "</p>\n<p><a href=\"/\">Show the tasks</a></p>\n</main>\n</body>\n</html>\n");
+        return buf_take(&out);
+}
+
+/* Landmarks, labels and one order of headings, for screen readers. Every text that came from outside is escaped. */
+void page_html(struct buf *out, const struct page_view *v)
+{
+        begin_head(out, v->fault != NULL);
+        buf_str(out, "<script src=\"/app.js\" defer></script>\n</head>\n<body>\n"
                      "<a class=\"skip\" href=\"#add\">Skip to the tasks</a>\n"
                      "<header>\n<h1>Tasks</h1>\n");
         add_introduction(out, v->rotation);

@@ -17,8 +17,10 @@ static const char *read_one(const char *key, const char *value, size_t len, stru
         unsigned bit = is_limit ? 1 : 2;
         uint64_t number;
 
-        if (!is_limit && strcmp(key, "before") != 0)
-                return NULL; /* what is not known here may be a cache-buster of a proxy */
+        if (!is_limit && strcmp(key, "before") != 0) {
+                page->has_others = true;
+                return NULL;
+        }
         if (*seen & bit)
                 return "Each of \"limit\" and \"before\" may appear only once in the query.";
         *seen |= bit;

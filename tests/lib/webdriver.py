@@ -17,7 +17,7 @@ ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 class Browser:
     """A headless Chromium with a profile that goes with it."""
 
-    def __init__(self, log, accept_insecure=False):
+    def __init__(self, log, accept_insecure=False, flags=()):
         self.port = free_port()
         self.profile = tempfile.mkdtemp(prefix="leasekeeper-browser.")
         with open(log, "ab") as out:
@@ -28,7 +28,7 @@ class Browser:
         capabilities = {"browserName": "chrome", "acceptInsecureCerts": accept_insecure, "goog:chromeOptions": {
             "args": ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
                      "--disable-background-networking", "--disable-component-update", "--disable-sync",
-                     f"--user-data-dir={self.profile}"]}}
+                     f"--user-data-dir={self.profile}", *flags]}}
         self._session = self._call("POST", "/session", {"capabilities": {"alwaysMatch": capabilities}})["sessionId"]
 
     def _answers(self):
@@ -53,6 +53,12 @@ class Browser:
 
     def open(self, url):
         self._do("POST", "/url", {"url": url})
+
+    def back(self):
+        self._do("POST", "/back", {})
+
+    def reload(self):
+        self._do("POST", "/refresh", {})
 
     def find(self, css):
         return [e[ELEMENT] for e in self._do("POST", "/elements", {"using": "css selector", "value": css})]

@@ -183,6 +183,11 @@ const struct peer *http_conn_peer(const struct http_conn *c)
         return c->peer;
 }
 
+const struct http_request *http_conn_refused_request(const struct http_conn *c)
+{
+        return &c->request;
+}
+
 size_t http_conn_body_max(const struct http_conn *c)
 {
         return c->request.body_max;

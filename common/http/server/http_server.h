@@ -60,6 +60,8 @@ const struct peer *http_conn_peer(const struct http_conn *c); /* borrowed; NULL:
 const void *http_conn_data(const struct http_conn *c);        /* of its listener; NULL if it has none */
 const char *http_conn_address(const struct http_conn *c);     /* borrowed; numeric, without the port; "" on a UNIX socket */
 size_t http_conn_body_max(const struct http_conn *c);         /* During a refusal with 413: the limit that was exceeded. */
+/* During a refusal with 413: the request, which has its head but no body. Borrowed. */
+const struct http_request *http_conn_refused_request(const struct http_conn *c);
 bool http_conn_is_tls(const struct http_conn *c);
 bool http_conn_on_loopback(const struct http_conn *c); /* did it come by a TCP listener on 127.0.0.0/8 or ::1? */
 const struct ssl_st *http_conn_ssl(const struct http_conn *c); /* borrowed; NULL on a plain one, and before the ClientHello */

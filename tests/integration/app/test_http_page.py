@@ -85,6 +85,12 @@ def test_axe_finds_nothing(stand, browser, axe, size, dark):
     wait_until("the fault", lambda: browser.find("#fault"))
     assert violations(browser, axe) == []
     assert browser.script("return document.title").startswith("Error")
+    browser.type("#text", "a new note")
+    browser.click("button")
+    wait_until("the new note", lambda: browser.find("li:target"))
+    assert violations(browser, axe) == []
+    open_page(browser, stand, "nothing")
+    assert violations(browser, axe) == []
 
 
 def test_without_credentials_the_page_is_clear_too(stand, browser, axe):
@@ -215,9 +221,11 @@ def test_script_counts_an_expiry_down_but_forgives_a_slow_clock(stand, browser):
     stand.app.add("now")
     open_page(browser, stand)
     browser.script("""
-        window.fetch = () => new Promise(() => {});
-        Date.now = () => Date.parse("2030-01-01T00:00:00Z");
-        document.querySelectorAll("time").forEach(time => time.dateTime = "2030-01-01T00:00:03Z")""")
+        Date.now = () => Date.parse("2020-01-01T00:00:00Z");
+        document.querySelector("dl").dataset.now = Date.parse("2030-01-01T00:00:00Z");
+        document.querySelectorAll("time").forEach(time => time.dateTime = "2030-01-01T00:00:03Z");
+        const credentials = document.querySelector("table").outerHTML + document.querySelector("dl").outerHTML;
+        window.fetch = async () => new Response(credentials)""")
     wait_until("the certificate's countdown", lambda: browser.text("dl time") == ["in 3 seconds"])
     assert browser.text("#panel time")[0] == "in 3 seconds"
     assert browser.text("ol time") == ["just now"]

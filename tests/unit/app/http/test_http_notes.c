@@ -65,7 +65,14 @@ static void limit_and_before_are_read_strictly(void **state)
                 assert_problem(400, "about:blank");
                 assert_asked("");
         }
-        assert_int_equal(ask("GET /api/v1/notes?other=1&limit=%31&&", "", NULL), 200);
+        ask("GET /api/v1/notes?limt=1", "", NULL);
+        assert_problem(400, "about:blank");
+        ask("GET /api/v1/notes/7?limit=1", "", NULL);
+        assert_problem(400, "about:blank");
+        ask("POST /api/v1/notes?key=1", "Content-Type: application/json\r\n", "{\"text\":\"x\"}");
+        assert_problem(400, "about:blank");
+        assert_asked("");
+        assert_int_equal(ask("GET /api/v1/notes?limit=%31&&", "", NULL), 200);
         assert_asked("list 1 0;");
 }
 
@@ -289,8 +296,12 @@ static void text_is_counted_in_characters(void **state)
 
 static void other_types_are_refused(void **state)
 {
-        static const char *const right[] = {"application/json", "application/json;", "application/json; charset=utf-8;",
-                                            "Application/JSON; charset=UTF-8", "application/json;charset=\"utf-8\""};
+        static const char *const right[] = {"application/json",
+                                            "application/json;",
+                                            "application/json; charset=utf-8;",
+                                            "Application/JSON; charset=UTF-8",
+                                            "application/json; charset=utf8",
+                                            "application/json;charset=\"utf-8\""};
         static const char *const wrong[] = {"text/plain",
                                             "application/json; charset=utf-88",
                                             "application/jsonp",

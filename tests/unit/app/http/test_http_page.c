@@ -57,7 +57,7 @@ static void the_page_shows_form_notes_and_credentials(void **state)
         assert_body_has("<button type=\"submit\">Add task</button>");
         assert_body_has("<form method=\"post\" action=\"/notes\">");
         assert_body_has(">buy milk</p>");
-        assert_body_has("href=\"/?before=6\"");
+        assert_body_has("href=\"/?before=6&amp;newer=9\"");
         assert_body_has("v-approle-notes-x");
         assert_body_has("<td class=\"version\">9</td>");
         assert_body_has("<main");
@@ -97,6 +97,7 @@ static void without_credentials_the_page_works_and_waits_for_nothing(void **stat
                 .secrets = {{"db", 0, 0, USEC_NEVER, false, "not received from the agent yet"}},
                 .secrets_len = 1,
                 .username = "",
+                .login_problem = "",
                 .agent_problem = "no such socket",
                 .serial = "",
         };
@@ -126,6 +127,61 @@ static void a_wrong_page_is_refused(void **state)
         assert_problem(400, "about:blank");
 }
 
+static void only_a_browser_gets_errors_as_a_page(void **state)
+{
+        static const char browser[] = "Accept: text/html,*/*;q=0.8\r\n";
+        static const char large[] = "Content-Length: 70000\r\n";
+        cleanup_free char *large_from_browser = mem_printf("%s%s", browser, large);
+
+        (void)state;
+        assert_int_equal(ask("GET /nothing", browser, NULL), 404);
+        assert_header("Content-Type", PAGE_TYPE);
+        assert_int_equal(ask("GET /notes", browser, NULL), 303);
+        assert_int_equal(ask("POST /notes", large_from_browser, NULL), 413);
+        assert_header("Content-Type", PAGE_TYPE);
+
+        ask("GET /notes", "", NULL);
+        assert_problem(405, "about:blank");
+        ask("POST /notes", large, NULL);
+        assert_problem(413, "about:blank");
+        ask("POST /api/v1/notes", large_from_browser, NULL);
+        assert_problem(413, "about:blank");
+        ask("GET /api/v2/notes", browser, NULL);
+        assert_problem(404, "about:blank");
+}
+
+static void links_remember_the_newer_pages(void **state)
+{
+        struct buf target __attribute__((cleanup(buf_done))) = BUF_INIT;
+        const char *older;
+
+        (void)state;
+        stand.next = 6;
+        assert_int_equal(ask("GET /?before=9&newer=29,49&utm_source=x", "", NULL), 200);
+        assert_body_has("href=\"/?before=29&amp;newer=49\">Newer tasks");
+        assert_body_has("href=\"/?before=6&amp;newer=9,29,49\">Older tasks");
+        assert_int_equal(ask("GET /?before=9&newer=29%22%3E", "", NULL), 200);
+        assert_body_lacks("Newer tasks");
+        assert_body_has("href=\"/?before=6&amp;newer=9\">Older tasks");
+
+        buf_str(&target, "GET /?before=9&newer=10");
+        for (int id = 11; id < 500; id++)
+                buf_printf(&target, ",%d", id);
+        assert_int_equal(ask(target.data, "", NULL), 200);
+        older = strstr(stand_body(), "/?before=6&amp;newer=9,10,");
+        assert_non_null(older);
+        assert_true(strcspn(older, "\"") < target.len / 2);
+}
+
+static void expired_user_is_not_shown_as_good(void **state)
+{
+        (void)state;
+        stand.rotation.login_problem = stand.rotation.secrets[0].problem = "expired";
+        assert_int_equal(ask("GET /credentials", "", NULL), 200);
+        assert_body_has("<td><span class=\"bad\">expired</span>");
+        assert_body_has("</code> <span class=\"bad\">(expired)</span>");
+}
+
 /* --- the form --- */
 
 static void a_form_adds_a_task_and_leads_back_to_the_page(void **state)
@@ -137,7 +193,9 @@ static void a_form_adds_a_task_and_leads_back_to_the_page(void **state)
         stand.outcome = NOTE_CREATED;
         asked = mem_printf("key=%s&text=buy+milk+%%26+%%C3%%A9%%0D%%0Aline", form_key);
         assert_int_equal(send_form(asked), 303);
-        assert_header("Location", "/");
+        mem_free(asked);
+        asked = mem_printf("/?saved=%s#note-7", form_key);
+        assert_header("Location", asked);
         mem_free(asked);
         asked = mem_printf("add \"buy milk & \xc3\xa9\nline\" %s;", form_key);
         assert_asked(asked);
@@ -159,7 +217,12 @@ static void another_text_in_an_old_form_is_another_task(void **state)
         stand.outcome = NOTE_KEY_REUSED;
         stand.then = NOTE_CREATED;
         assert_int_equal(send_form("key=abc&text=y"), 303);
-        assert_asked("add \"y\" abc;add \"y\" -;");
+        assert_asked("add \"y\" abc;add \"y\" 891179020ad2c8caf9e82ff6ffbb83575fdcdb8f5ad8d75234b36d89c7c2dfa0;");
+        stand.then = NOTE_UNKNOWN;
+        assert_int_equal(send_form("key=abc&text=y"), 503);
+        assert_body_has("name=\"key\" value=\"abc\"");
+        stand.then = NOTE_KEY_REUSED;
+        assert_int_equal(send_form("key=abc&text=y"), 503);
 }
 
 static void a_form_needs_its_cookie_and_its_token(void **state)
@@ -170,7 +233,8 @@ static void a_form_needs_its_cookie_and_its_token(void **state)
         open_page();
         snprintf(other, sizeof(other), "%s", cookie);
         /* no cookie */
-        assert_int_equal(ask("POST /notes", FORM, "text=kept&csrf=x"), 403);
+        assert_int_equal(ask("POST /notes", FORM, "text=kept&csrf=x&key=abc"), 403);
+        assert_body_has("name=\"key\" value=\"abc\"");
         assert_body_has(">\nkept</textarea>");
         /* no token, a wrong one, another browser's */
         assert_int_equal(ask("POST /notes", cookie, "text=x"), 403);
@@ -251,21 +315,23 @@ static void faults_stand_beside_the_form_and_what_was_typed_stays(void **state)
         (void)state;
         open_page();
         assert_int_equal(send_form("text="), 400);
-        assert_body_has("id=\"fault\" role=\"alert\">The text is empty");
+        assert_body_has("id=\"fault\" role=\"alert\" tabindex=\"-1\" autofocus>The text is empty");
         assert_body_has("aria-invalid=\"true\"");
-        assert_int_equal(send_form("text=+%09%0D%0A+"), 400);
-        assert_body_has("id=\"fault\" role=\"alert\">The text is empty");
+        assert_int_equal(send_form("text=+%09%0D%0A+%C2%A0%E3%80%80%E2%80%8B%EF%BB%BF"), 400);
+        assert_body_has("autofocus>The text is empty");
         assert_int_equal(send_form("key=k"), 400);
+        assert_body_has("name=\"key\" value=\"k\"");
         buf_str(&fields, "text=%3Cb%3E");
         for (int i = 0; i < NOTE_TEXT_CHARS_MAX; i++)
                 buf_char(&fields, 'x');
         assert_int_equal(send_form(fields.data), 400);
-        assert_body_has("too long");
+        assert_body_has("too long by 3 characters.");
         assert_body_has(">\n&lt;b&gt;xxxx");
         assert_int_equal(send_form("text=%FF"), 400);
         assert_body_has("not valid UTF-8");
         assert_int_equal(send_form("text=a%00b"), 400);
         assert_body_has("U+0000");
+        assert_int_equal(send_form("text=%E3%80%80%E3%80%81"), 303);
 }
 
 static void a_failed_write_keeps_text_and_key(void **state)
@@ -285,6 +351,7 @@ static void a_failed_write_keeps_text_and_key(void **state)
                 assert_body_has(">\nkept</textarea>");
                 assert_body_has("name=\"key\" value=\"abc\"");
                 assert_body_has("role=\"alert\"");
+                assert_body_has("not known whether");
         }
 }
 
@@ -354,7 +421,8 @@ static const char *in_words(int64_t usec)
 {
         static struct buf out;
         const struct note note = {1, "x", 1, (uint64_t)((int64_t)ADDED_USEC + usec)};
-        const struct rotation_status rotation = {.username = "", .serial = "", .agent_problem = ""};
+        const struct rotation_status rotation = {
+                .username = "", .login_problem = "", .serial = "", .agent_problem = ""};
         const struct page_view view = {
                 .token = "",
                 .key = "",
@@ -432,6 +500,9 @@ int main(void)
                 STAND_TEST(without_credentials_the_page_works_and_waits_for_nothing),
                 STAND_TEST(a_database_that_fails_is_said_on_the_page),
                 STAND_TEST(a_wrong_page_is_refused),
+                STAND_TEST(only_a_browser_gets_errors_as_a_page),
+                STAND_TEST(links_remember_the_newer_pages),
+                STAND_TEST(expired_user_is_not_shown_as_good),
                 STAND_TEST(a_form_adds_a_task_and_leads_back_to_the_page),
                 STAND_TEST(a_form_that_is_sent_twice_adds_one_task),
                 STAND_TEST(another_text_in_an_old_form_is_another_task),
