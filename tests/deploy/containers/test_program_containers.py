@@ -18,7 +18,8 @@ def start_and_rotate(sidecar, options, script):
     sidecar.exec("agent", "leasekeeper", "rotate", "db")
 
 
-@pytest.mark.parametrize(("options", "script"), [([], LISTEN + STARTED), (["-on-change", "restart"], STARTED)], ids=["server", "worker"])
+@pytest.mark.parametrize(("options", "script"), [([], LISTEN + STARTED), (["-on-change", "restart"], STARTED)],
+                         ids=["server", "worker"])
 def test_service_is_restarted(sidecar, options, script):
     start_and_rotate(sidecar, options, script)
     wait_until("the start with the new user", lambda: len(set(sidecar.starts())) == 2)

@@ -7,7 +7,8 @@ SOCKET = "/run/leasekeeper/agent.sock"
 WORKER = """[Service]
 User=notes
 RuntimeDirectory=worker
-ExecStart=/usr/bin/leasekeeper exec -on-change restart -env V=db.username -- sh -c 'printenv V >>/run/worker/users; exec sleep infinity'
+ExecStart=/usr/bin/leasekeeper exec -on-change restart -env V=db.username \
+  -- sh -c 'printenv V >>/run/worker/users; exec sleep infinity'
 """
 
 
