@@ -126,7 +126,7 @@ static void rule_10_any_other_failed_renewal_falls_back_to_a_lookup(void **state
 static void rule_10_renewal_that_keeps_failing_falls_back_to_a_lookup(void **state)
 {
         world.lease_s = 36000;
-        configure(SECRET(FILE_BLOCK("out")));
+        configure(SECRET("verify = \"3h\"\n" FILE_BLOCK("out"))); /* No regular lookup falls into the hour below. */
         refuse_renewals(500, "plugin is shut down");
         restart();
         world_run_for(3600);
