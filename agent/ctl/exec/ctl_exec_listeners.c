@@ -15,6 +15,7 @@
 
 #define EPHEMERAL_MIN  32768   /* Build tools and tests listen on ports that the kernel chooses, which begin here. */
 #define UNIX_LISTENING 0x10000 /* the kernel's __SO_ACCEPTCON */
+#define NUMBER_LEN     24      /* for "%23s" */
 #define LINE_LEN       512
 #define SOCKET_LINK    "socket:["
 
@@ -41,13 +42,15 @@ static void add_tcp(struct exec_listeners *list, const char *path)
                 return;
         while (fgets(line, sizeof(line), file)) {
                 struct exec_listener l = {0};
-                unsigned state;
+                char port[NUMBER_LEN], state[NUMBER_LEN], inode[NUMBER_LEN];
 
-                if (sscanf(line, "%*s %32[0-9A-F]:%x %*s %x %*s %*s %*s %*s %*s %lu", l.address, &l.port, &state,
-                           &l.inode) != 4)
+                if (sscanf(line, "%*s %32[0-9A-F]:%23s %*s %23s %*s %*s %*s %*s %*s %23s", l.address, port, state,
+                           inode) != 4)
                         continue;
-                if (state != TCP_LISTEN)
+                if (strtoul(state, NULL, 16) != TCP_LISTEN)
                         break;
+                l.port = (unsigned)strtoul(port, NULL, 16);
+                l.inode = strtoul(inode, NULL, 10);
                 add(list, &l);
         }
         fclose(file);
@@ -61,11 +64,11 @@ static void add_unix(struct exec_listeners *list)
         if (!file)
                 return;
         while (fgets(line, sizeof(line), file)) {
-                struct exec_listener l = {0};
-                unsigned flags;
+                char flags[NUMBER_LEN], inode[NUMBER_LEN];
 
-                if (sscanf(line, "%*s %*s %*s %x %*s %*s %lu", &flags, &l.inode) == 2 && flags == UNIX_LISTENING)
-                        add(list, &l);
+                if (sscanf(line, "%*s %*s %*s %23s %*s %*s %23s", flags, inode) == 2 &&
+                    strtoul(flags, NULL, 16) == UNIX_LISTENING)
+                        add(list, &(struct exec_listener){.inode = strtoul(inode, NULL, 10)});
         }
         fclose(file);
 }
@@ -161,12 +164,12 @@ static void enqueue_children(struct queue *q, pid_t pid)
         for (const struct dirent *entry; (entry = readdir(dir));) {
                 cleanup_free char *path = mem_printf("/proc/%d/task/%s/children", (int)pid, entry->d_name);
                 FILE *file = open_file(path);
-                int child;
+                char child[NUMBER_LEN];
 
                 if (!file)
                         continue;
-                while (fscanf(file, "%d", &child) == 1)
-                        enqueue(q, child);
+                while (fscanf(file, "%23s", child) == 1)
+                        enqueue(q, (pid_t)strtol(child, NULL, 10));
                 fclose(file);
         }
         closedir(dir);
