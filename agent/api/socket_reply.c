@@ -225,22 +225,14 @@ void socket_reply_version(const struct socket_call *call, const struct store_sec
         socket_reply_secret(call, head, v->data, "}");
 }
 
-/**
- * socket_version_text() - the same body in one piece, for an event
- * @s: the secret
- * @v: its version
- *
- * Return: new.
- */
-struct secret *socket_version_text(const struct store_secret *s, const struct store_version *v)
+/* Sends the current version as "event: secret". Like a response, it takes the data from the store, so watchers share one copy. */
+void socket_stream_version(struct http_request *req, const struct store_secret *s)
 {
+        const struct store_version *v = store_current(s);
+        cleanup_free char *before = NULL;
         char head[VERSION_HEAD_MAX];
-        struct secret *out;
 
         version_head(s, v, head);
-        out = secret_new(strlen(head) + secret_len(v->data) + 1);
-        (void)secret_append_str(out, head);
-        (void)secret_append(out, secret_bytes(v->data), secret_len(v->data));
-        (void)secret_append(out, "}", 1);
-        return out;
+        before = mem_printf("event: secret\nid: %s:%" PRIu64 "\ndata: %s", store_name(s), v->number, head);
+        http_stream_write_secret(req, before, v->data, "}\n\n");
 }

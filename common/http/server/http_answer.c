@@ -122,18 +122,24 @@ static void send_head(struct http_conn *c, struct head *h, const struct iovec *b
         send_parts(c, iov, n);
 }
 
-void answer_whole(struct http_conn *c, int status, const char *type, const struct iovec *body, int parts, bool close)
+size_t answer_len(const struct iovec *body, int parts)
 {
-        struct head h;
         size_t len = 0;
-        bool none = status == 204 || status == 304; /* RFC 9110 6.4.1, 8.6: neither body nor length */
 
         for (int i = 0; i < parts; i++)
                 len += body[i].iov_len;
+        return len;
+}
+
+void answer_whole(struct http_conn *c, int status, const char *type, const struct iovec *body, int parts, bool close)
+{
+        struct head h;
+        bool none = status == 204 || status == 304; /* RFC 9110 6.4.1, 8.6: neither body nor length */
+
         begin_head(c, &h, status, none ? NULL : type);
         if (!none) {
                 add_str(&h, "Content-Length: ");
-                add_number(&h, len);
+                add_number(&h, answer_len(body, parts));
                 add_str(&h, "\r\n");
         }
         if (close)
@@ -155,16 +161,18 @@ void answer_begin_stream(struct http_conn *c, int status, const char *type, bool
 
 /* --- what follows a head, or goes before it --- */
 
-void answer_piece(struct http_conn *c, const void *bytes, size_t len)
+void answer_piece(struct http_conn *c, const struct iovec *body, int parts)
 {
         char size[20];
-        int size_len = snprintf(size, sizeof(size), "%zx\r\n", len);
-        struct iovec iov[] = {{size, (size_t)size_len}, {(void *)(uintptr_t)bytes, len}, {(void *)(uintptr_t)crlf, 2}};
+        int size_len = snprintf(size, sizeof(size), "%zx\r\n", answer_len(body, parts));
+        struct iovec iov[2 + ANSWER_PARTS_MAX] = {{size, (size_t)size_len}};
 
+        memcpy(iov + 1, body, (size_t)parts * sizeof(*body));
+        iov[1 + parts] = (struct iovec){(void *)(uintptr_t)crlf, 2};
         if (c->request.raw_stream)
-                send_parts(c, iov + 1, 1);
+                send_parts(c, iov + 1, parts);
         else
-                send_parts(c, iov, 3);
+                send_parts(c, iov, parts + 2);
 }
 
 void answer_end_stream(struct http_conn *c)

@@ -9,6 +9,9 @@
 #include "common/log.h"
 #include "common/secret.h"
 
+/* A reference needs two buffer blocks of its own, so a shorter secret takes less memory as a copy. */
+#define SHARED_PIECE_MIN 4096
+
 /* May this request be answered now, from this state? Not that of a doomed connection, which may not know it yet. */
 static bool may_answer(const struct http_request *r, enum conn_state state)
 {
@@ -97,9 +100,10 @@ void http_stream_begin(struct http_request *r, int status, const char *type)
                 state_doom(c, "the peer closed it");
 }
 
-void http_stream_write(struct http_request *r, const void *bytes, size_t len)
+static void write_piece(struct http_request *r, const struct iovec *body, int parts)
 {
         struct http_conn *c = request_conn(r);
+        size_t len = answer_len(body, parts);
 
         if (len == 0 || !may_answer(r, CONN_STREAM) || r->bodiless)
                 return;
@@ -112,7 +116,26 @@ void http_stream_write(struct http_request *r, const void *bytes, size_t len)
         }
         if (len > c->server->limits.unsent_max && len > c->oversized_len)
                 c->oversized_len = len;
-        answer_piece(c, bytes, len);
+        answer_piece(c, body, parts);
+}
+
+void http_stream_write(struct http_request *r, const void *bytes, size_t len)
+{
+        struct iovec whole = part(bytes, len);
+
+        write_piece(r, &whole, 1);
+}
+
+void http_stream_write_secret(struct http_request *r, const char *before, const struct secret *secret,
+                              const char *after)
+{
+        struct iovec body[ANSWER_PARTS_MAX] = {part(before, strlen(before)),
+                                               part(secret_bytes(secret), secret_len(secret)),
+                                               part(after, strlen(after))};
+
+        r->answer = secret_len(secret) >= SHARED_PIECE_MIN ? secret : NULL;
+        write_piece(r, body, ANSWER_PARTS_MAX);
+        r->answer = NULL;
 }
 
 void http_stream_end(struct http_request *r)

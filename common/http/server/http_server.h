@@ -103,6 +103,8 @@ void http_reply_secret(struct http_request *r, int status, const char *type, con
 void http_stream_begin(struct http_request *r, int status, const char *type);
 /* One chunk, copied. Where more than unsent_max waits already the connection is closed soon, and on_gone called. */
 void http_stream_write(struct http_request *r, const void *bytes, size_t len);
+/* The same for a secret between two texts. As in http_reply_secret(), the server may keep a reference instead of a copy. */
+void http_stream_write_secret(struct http_request *r, const char *before, const struct secret *secret, const char *after);
 void http_stream_end(struct http_request *r);
 size_t http_stream_unsent(const struct http_request *r); /* bytes that wait for the peer to read */
 
