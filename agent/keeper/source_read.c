@@ -46,18 +46,13 @@ static bool holds_kv2(const struct source_answer *a)
         return a->mount && !a->mount->hidden ? mount_is_kv2_data(a->mount, a->spec->path) : a->reply->looks_kv2;
 }
 
-static struct secret *copy(const struct secret *text)
-{
-        return text ? secret_new_from(secret_bytes(text), secret_len(text)) : NULL;
-}
-
 static int read_answer(const struct source_answer *a, struct source_content *ret, char **ret_error)
 {
         const struct vault_reply *reply = a->reply;
         bool is_kv2 = holds_kv2(a);
         int r;
 
-        if (is_kv2 && !reply->inner) { /* {"data": null} can be written */
+        if (is_kv2 && !reply->inner_text) { /* {"data": null} can be written */
                 *ret_error = mem_strdup("this version of the secret has no data");
                 return -ENODATA;
         }
@@ -66,8 +61,8 @@ static int read_answer(const struct source_answer *a, struct source_content *ret
                 return r;
         ret->change_usec = ret->kind == KIND_STATIC ? change_usec(a->mount, reply->data) : 0;
         ret->has_schedule = ret->change_usec > 0 && json_str(reply->data, "rotation_schedule");
-        ret->data = copy(is_kv2 ? reply->inner_text : reply->data_text);
-        ret->envelope = is_kv2 ? copy(reply->data_text) : NULL;
+        ret->data = secret_ref(is_kv2 ? reply->inner_text : reply->data_text);
+        ret->envelope = is_kv2 ? secret_ref(reply->data_text) : NULL;
         return 0;
 }
 
@@ -101,6 +96,9 @@ static bool same(const struct mount *mount, const struct secret *a, const struct
 
         if (secret_equal(a, b))
                 return true;
+        if (mount &&
+            mount->kv_version > 0) /* KV has no static roles, and parsing a large value would double its memory. */
+                return false;
         x = without_ttl(mount, a);
         y = without_ttl(mount, b);
         return x && y && secret_equal(x, y);

@@ -163,7 +163,7 @@ bool fs_place_has_size(const struct fs_place *place, size_t len)
         return fstatat(place->folder_fd, place->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && (uint64_t)st.st_size == len;
 }
 
-static int write_all(int fd, const char *bytes, size_t len)
+int fs_write_all(int fd, const char *bytes, size_t len)
 {
         while (len > 0) {
                 ssize_t n = write(fd, bytes, len);
@@ -227,7 +227,14 @@ static void remove_temporary(int folder_fd, const char *name)
         unlinkat(folder_fd, name, 0);
 }
 
-static int write_new(const struct fs_place *place, const char *name, const void *bytes, size_t len,
+struct content {
+        const void *bytes;
+        size_t len;
+        fs_content_fn fn; /* If set, it writes the content instead. */
+        void *arg;
+};
+
+static int write_new(const struct fs_place *place, const char *name, const struct content *content,
                      const struct fs_owner *owner, struct stat *ret_st)
 {
         int fd = openat(place->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
@@ -235,7 +242,7 @@ static int write_new(const struct fs_place *place, const char *name, const void 
 
         if (fd < 0)
                 return -errno;
-        r = write_all(fd, bytes, len);
+        r = content->fn ? content->fn(fd, content->arg) : fs_write_all(fd, content->bytes, content->len);
         if (r == 0)
                 r = set_owner(fd, owner, place->limit, false);
         if (r == 0 && !place->is_memory && fsync(fd) < 0)
@@ -252,11 +259,12 @@ static int write_new(const struct fs_place *place, const char *name, const void 
 
 int fs_write_new(int folder_fd, const char *name, const void *bytes, size_t len, const struct fs_owner *owner)
 {
-        return write_new(&(struct fs_place){.folder_fd = folder_fd}, name, bytes, len, owner, NULL);
+        return write_new(&(struct fs_place){.folder_fd = folder_fd}, name,
+                         &(struct content){.bytes = bytes, .len = len}, owner, NULL);
 }
 
-int fs_place_write(const struct fs_place *place, const void *bytes, size_t len, const struct fs_owner *owner,
-                   struct stat *ret_st)
+static int write_and_rename(const struct fs_place *place, const struct content *content, const struct fs_owner *owner,
+                            struct stat *ret_st)
 {
         char temporary[NAME_MAX + 1];
         int r = fs_place_origin(place, NULL);
@@ -266,7 +274,7 @@ int fs_place_write(const struct fs_place *place, const void *bytes, size_t len, 
         if (r >= 0)
                 r = fs_temporary_name(place->name, temporary);
         if (r == 0)
-                r = write_new(place, temporary, bytes, len, owner, ret_st);
+                r = write_new(place, temporary, content, owner, ret_st);
         if (r == 0 && renameat(place->folder_fd, temporary, place->folder_fd, place->name) < 0) {
                 r = -errno;
                 remove_temporary(place->folder_fd, temporary);
@@ -277,10 +285,16 @@ int fs_place_write(const struct fs_place *place, const void *bytes, size_t len, 
         return r;
 }
 
-/* Closes place. */
-static int replace(struct fs_place place, const void *bytes, size_t len, const struct fs_owner *owner)
+int fs_place_write(const struct fs_place *place, const void *bytes, size_t len, const struct fs_owner *owner,
+                   struct stat *ret_st)
 {
-        int r = fs_place_write(&place, bytes, len, owner, NULL);
+        return write_and_rename(place, &(struct content){.bytes = bytes, .len = len}, owner, ret_st);
+}
+
+/* Closes place. */
+static int replace(struct fs_place place, const struct content *content, const struct fs_owner *owner)
+{
+        int r = write_and_rename(&place, content, owner, NULL);
 
         fs_place_close(&place);
         return r;
@@ -293,7 +307,7 @@ int fs_write_limited(const char *path, unsigned how, const void *bytes, size_t l
         int r = how & FS_FOLLOW ? fs_place_follow(path, &place) : fs_place_open(path, &place);
 
         place.limit = limit;
-        return r < 0 ? r : replace(place, bytes, len, owner);
+        return r < 0 ? r : replace(place, &(struct content){.bytes = bytes, .len = len}, owner);
 }
 
 int fs_write_whole(const char *path, const void *bytes, size_t len, const struct fs_owner *owner)
@@ -301,13 +315,23 @@ int fs_write_whole(const char *path, const void *bytes, size_t len, const struct
         return fs_write_limited(path, 0, bytes, len, owner, NULL);
 }
 
-int fs_write_reserved(const char *path, const void *bytes, size_t len)
+static int replace_reserved(const char *path, const struct content *content)
 {
         struct fs_place place = FS_PLACE_NONE;
         int r = open_any_place(path, &place);
 
         place.is_memory = true;
-        return r < 0 ? r : replace(place, bytes, len, &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0600});
+        return r < 0 ? r : replace(place, content, &(struct fs_owner){(uid_t)-1, (gid_t)-1, 0600});
+}
+
+int fs_write_reserved(const char *path, const void *bytes, size_t len)
+{
+        return replace_reserved(path, &(struct content){.bytes = bytes, .len = len});
+}
+
+int fs_stream_reserved(const char *path, fs_content_fn fn, void *arg)
+{
+        return replace_reserved(path, &(struct content){.fn = fn, .arg = arg});
 }
 
 static bool is_owned(const struct stat *st, const struct fs_owner *owner)
@@ -380,7 +404,7 @@ int fs_overwrite_limited(const char *path, unsigned how, const void *bytes, size
         if (len > 0 && fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)len) < 0 && (errno == ENOSPC || errno == EDQUOT))
                 r = -errno;
         if (r == 0)
-                r = write_all(fd, bytes, len);
+                r = fs_write_all(fd, bytes, len);
         if (r == 0 && (ftruncate(fd, (off_t)len) < 0 || fsync(fd) < 0))
                 r = -errno;
         close(fd);
@@ -429,7 +453,7 @@ static int append(int fd, const char *bytes, size_t len)
         if ((size_t)done == len)
                 return 0;
         end = lseek(fd, 0, SEEK_END);
-        r = write_all(fd, bytes + done, len - (size_t)done);
+        r = fs_write_all(fd, bytes + done, len - (size_t)done);
         if (r < 0)
                 (void)!ftruncate(fd, end - done);
         return r;

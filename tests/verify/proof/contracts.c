@@ -142,6 +142,11 @@ int json_object_set_new(json_t *object, const char *key, json_t *value)
         reads_text(key);
         return -any_flag();
 }
+int json_object_del(json_t *object, const char *key)
+{
+        reads_text(key);
+        return -any_flag();
+}
 void json_decref(json_t *value)
 {
 }

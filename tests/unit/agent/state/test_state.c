@@ -75,7 +75,7 @@ static void overwrite(const char *name, const char *text)
 
 static void save(struct state *st, const char *name, int value)
 {
-        assert_int_equal(state_save_secret(st, name, json_pack("{s:i}", "value", value)), 0);
+        assert_int_equal(state_save_secret(st, name, json_pack("{s:i}", "value", value), NULL), 0);
 }
 
 static int load(struct state *st, const char *name)
@@ -120,7 +120,8 @@ static void rule_10_longest_secret_is_saved_too(void **state)
         memset(quotes, '"', len);
         assert_int_equal(state_save_secret(st, "db",
                                            json_pack("{s:s#, s:s#, s:i}", "data", quotes, len, "envelope", quotes, len,
-                                                     "value", 7)),
+                                                     "value", 7),
+                                           NULL),
                          0);
         assert_int_equal(load(st, "db"), 7);
         state_free(st);
@@ -254,7 +255,7 @@ static int save_to_full_disk(struct state *st, int (*write)(struct state *st))
 static int save_both_again(struct state *st)
 {
         (void)state_save_tokens(st, json_pack("{s:i}", "value", 2));
-        return state_save_secret(st, "db", json_pack("{s:i}", "value", 2));
+        return state_save_secret(st, "db", json_pack("{s:i}", "value", 2), NULL);
 }
 
 static void rule_10_failed_save_stays_in_memory_and_leaves_no_outdated_secret(void **state)
@@ -289,7 +290,7 @@ static void rule_10_directory_that_another_agent_has_taken_is_left_alone(void **
         assert_int_equal(rename(where, away), 0);
         second = opened("here");
         save(second, "db", 1);
-        assert_int_equal(state_save_secret(first, "db", json_pack("{s:i}", "value", 2)), -EWOULDBLOCK);
+        assert_int_equal(state_save_secret(first, "db", json_pack("{s:i}", "value", 2), NULL), -EWOULDBLOCK);
         assert_int_equal(state_remove_secret(first, "db"), 0);
         assert_int_equal(load(second, "db"), 1);
         state_free(second);

@@ -94,7 +94,7 @@ static void save_login(const char *where, int number, bool has_current)
 
         assert_int_equal(state_save_tokens(st, json_pack("{s:i, s:b}", "number", number, "has_current", has_current)),
                          0);
-        assert_int_equal(state_save_secret(st, "db", json_object()), 0);
+        assert_int_equal(state_save_secret(st, "db", json_object(), NULL), 0);
         state_free(st);
 }
 

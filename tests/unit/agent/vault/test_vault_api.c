@@ -390,7 +390,7 @@ static void dynamic_secret_has_a_lease(void **state)
         assert_string_equal(r.mount_type, "database");
         assert_string_equal(json_str(r.data, "password"), "-pw");
         assert_false(r.looks_kv2);
-        assert_null(r.inner);
+        assert_null(r.inner_text);
         vault_reply_done(&r);
 }
 
@@ -452,7 +452,7 @@ static void kv_of_both_versions_is_understood(void **state)
                 r = read_kv(200, "{\"host\":\"db\"}", "", i ? "kv" : "");
                 assert_int_equal(r.outcome, VAULT_OK);
                 assert_true(r.looks_kv2);
-                assert_string_equal(json_str(r.inner, "host"), "db");
+                assert_null(json_object_get(r.data, "data"));
                 assert_string_equal(secret_bytes(r.inner_text), "{\"host\":\"db\"}");
                 assert_memory_equal(secret_bytes(r.data_text), "{\"data\":{\"host\":\"db\"},\"metadata\":{", 34);
                 vault_reply_done(&r);
@@ -469,7 +469,7 @@ static void kv_of_both_versions_is_understood(void **state)
         for (int i = 0; i < 2; i++) { /* of a mount of version 1: a deleted one of version 2 is a 404 */
                 r = read_kv(200, i ? "null" : "7", i ? "2026-02-01T00:00:00Z" : "", "kv");
                 assert_int_equal(r.outcome, VAULT_OK);
-                assert_null(r.inner);
+                assert_null(r.inner_text);
                 assert_non_null(r.data_text);
                 vault_reply_done(&r);
         }
