@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/ctl/ctl_query.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/mem.h"
@@ -206,15 +207,19 @@ static void pause_after(uint64_t began_usec, uint64_t deadline_usec)
 static int poll_status(struct wait *w, uint64_t limit_usec, const char *timeout)
 {
         cleanup_json json_t *shown = json_object();
+        cleanup_buf struct buf query = BUF_INIT;
         uint64_t start = clock_monotonic_usec();
         uint64_t deadline = limit_usec < UINT64_MAX - start ? start + limit_usec : UINT64_MAX;
 
+        ctl_query_add(&query, "omit", "health");
+        ctl_query_add(&query, "omit", "warnings");
+        ctl_query_add_names(&query, w->names);
         w->lookup_deadline_usec = limit_usec == 0 ? UINT64_MAX : deadline; /* 0 means one whole check. */
         for (;;) {
                 uint64_t began = clock_monotonic_usec();
                 cleanup_json json_t *left = json_object();
                 struct ctl_reply r = {0};
-                int err = ctl_call(w->socket, "GET", "/agent/v1/status", &r);
+                int err = ctl_query_status(w->socket, &query, &r);
                 int code = err < 0 ? CTL_DONE : evaluate(w, &r, left);
                 bool is_late = clock_monotonic_usec() >= deadline;
 

@@ -84,10 +84,11 @@ static int on_reload(json_t **ret_body, void *arg)
         return w->reload_status;
 }
 
-static json_t *on_status(void *arg)
+static json_t *on_status(unsigned omitted, void *arg)
 {
         json_t *status = json_copy(((struct world *)arg)->status);
 
+        (void)omitted;
         json_object_del(status, "secrets");
         return status;
 }
