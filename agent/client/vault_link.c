@@ -743,6 +743,11 @@ const char *vault_link_error(const struct vault_link *link)
         return vault_link_is_open(link) ? "" : vault_breaker_error(link->breaker);
 }
 
+unsigned vault_link_limited(const struct vault_link *link)
+{
+        return vault_queue_limited(&link->queue);
+}
+
 int64_t vault_link_skew_usec(const struct vault_link *link)
 {
         return link->skew_usec;

@@ -74,6 +74,7 @@ struct vault_breaker *vault_link_breaker(const struct vault_link *link); /* borr
 const char *vault_link_error(const struct vault_link *link); /* why it is shut, for people; "" while open */
 int64_t vault_link_skew_usec(
         const struct vault_link *link); /* Vault's clock minus ours, by its Date; 0 while unknown */
+unsigned vault_link_limited(const struct vault_link *link); /* The number of requests that wait for vault.rate_limit. */
 void vault_link_on_tls(struct vault_link *link, void (*fn)(const struct expiry *limit, void *arg), void *arg); /* For each new connection. */
 void vault_link_connect(struct vault_link *link); /* Opens one, without a token. A failure has no effect. */
 

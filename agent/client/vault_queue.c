@@ -48,6 +48,18 @@ static bool is_paced(const struct vault_queue *q, enum link_class k)
         return q->rate > 0 && (k != LINK_FIRST_READ || q->refilled_usec < q->paced_until_usec);
 }
 
+unsigned vault_queue_limited(const struct vault_queue *q)
+{
+        unsigned len = 0;
+
+        if (q->tokens >= 1) /* The calls wait for Vault's responses instead. */
+                return 0;
+        for (enum link_class k = 0; k < LINK_CLASSES; k++)
+                if (is_paced(q, k))
+                        len += q->waiting[k].len;
+        return len;
+}
+
 bool vault_queue_take_drained(struct vault_queue *q)
 {
         if (!q->was_long || q->flying.len > q->late_len)

@@ -62,6 +62,7 @@ bool vault_queue_take_drained(struct vault_queue *q);                    /* True
 void vault_queue_add(struct vault_queue *q, struct link_call *c);        /* waits from now on */
 void vault_queue_sent(struct vault_queue *q, struct link_call *c);       /* waited, and is on its way from now on */
 void vault_queue_remove(struct vault_queue *q, struct link_call *c);     /* wherever it is */
+unsigned vault_queue_limited(const struct vault_queue *q); /* The number of calls that wait because the rate limit is reached. */
 /* The call that is to be sent now; NULL: none, and *ret_wait_usec tells when to ask again: USEC_NEVER, when another ends or comes. */
 struct link_call *vault_queue_pick(struct vault_queue *q, uint64_t *ret_wait_usec);
 /*
