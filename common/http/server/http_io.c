@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <string.h>
 #include <sys/socket.h>
 
 #include <event2/buffer.h>
@@ -173,14 +174,25 @@ static void release_shared(const void *bytes, size_t len, void *secret)
         secret_free(secret);
 }
 
+/* evbuffer_add() would make its new block as large as the secret before it, even after evbuffer_expand(). */
+static int add_copy(struct evbuffer *unsent, const struct iovec *part)
+{
+        struct evbuffer_iovec space;
+
+        if (evbuffer_reserve_space(unsent, (ssize_t)part->iov_len, &space, 1) < 1)
+                return -1;
+        memcpy(space.iov_base, part->iov_base, part->iov_len);
+        space.iov_len = part->iov_len;
+        return evbuffer_commit_space(unsent, &space, 1);
+}
+
 static int keep_part(struct evbuffer *unsent, const struct iovec *part, const struct secret *shared)
 {
         if (shared && (char *)part->iov_base + part->iov_len == secret_bytes(shared) + secret_len(shared))
                 return evbuffer_add_reference(unsent, part->iov_base, part->iov_len, release_shared,
                                               secret_ref(shared));
-        /* evbuffer_add() would make its new block as large as the secret before it. */
-        if (shared && evbuffer_expand(unsent, part->iov_len) < 0)
-                return -1;
+        if (shared && part->iov_len > 0)
+                return add_copy(unsent, part);
         return evbuffer_add(unsent, part->iov_base, part->iov_len);
 }
 
