@@ -555,6 +555,8 @@ static void conclude(struct link_call *c, const struct http_client_reply *http)
                 reply.outcome = VAULT_REFUSED; /* Its tree could take more memory than the whole budget. */
         else if (is_own || http->status < 200 || http->status >= 300) /* The proxy parses its own successes. */
                 read_reply(c->request.op, http, &reply);
+        if (is_own) /* The reply has all that is needed, and the caller may copy many MiB from it. */
+                secret_reset(http->body);
         redact_error(c, &reply);
         reply.asked_usec = c->sent_usec;
         if (resend_without_forwarding(c, &reply)) {

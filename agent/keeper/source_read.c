@@ -52,7 +52,7 @@ static int read_answer(const struct source_answer *a, struct source_content *ret
         bool is_kv2 = holds_kv2(a);
         int r;
 
-        if (is_kv2 && !reply->inner_text) { /* {"data": null} can be written */
+        if (is_kv2 && !reply->inner.p) { /* {"data": null} can be written */
                 *ret_error = mem_strdup("this version of the secret has no data");
                 return -ENODATA;
         }
@@ -61,7 +61,7 @@ static int read_answer(const struct source_answer *a, struct source_content *ret
                 return r;
         ret->change_usec = ret->kind == KIND_STATIC ? change_usec(a->mount, reply->data) : 0;
         ret->has_schedule = ret->change_usec > 0 && json_str(reply->data, "rotation_schedule");
-        ret->data = secret_ref(is_kv2 ? reply->inner_text : reply->data_text);
+        ret->data = is_kv2 ? secret_new_from(reply->inner.p, reply->inner.len) : secret_ref(reply->data_text);
         ret->envelope = is_kv2 ? secret_ref(reply->data_text) : NULL;
         return 0;
 }

@@ -57,7 +57,7 @@ struct http_client_reply { /* borrowed while on_reply runs */
         const char *error_text; /* for people, names the address; "" without an error */
         bool unsent;           /* with an error: no byte of the request went out */
         long status;           /* 0 with an error */
-        const struct secret *body; /* never NULL; with an error: what had come of it */
+        struct secret *body; /* never NULL; with an error: what had come of it. The callback may empty it. */
         const char *content_type; /* "" if none */
         const char *location;  /* "" if none. Redirects are never followed by themselves */
         const char *kept_header; /* what the request's keep_header had; "" if none */

@@ -390,7 +390,7 @@ static void dynamic_secret_has_a_lease(void **state)
         assert_string_equal(r.mount_type, "database");
         assert_string_equal(json_str(r.data, "password"), "-pw");
         assert_false(r.looks_kv2);
-        assert_null(r.inner_text);
+        assert_null(r.inner.p);
         vault_reply_done(&r);
 }
 
@@ -410,6 +410,13 @@ static struct vault_reply read_kv(long status, const char *data, const char *del
         return r;
 }
 
+static void assert_inner(const struct vault_reply *r, const char *text)
+{
+        assert_int_equal(r->inner.len, strlen(text));
+        assert_memory_equal(r->inner.p, text, r->inner.len);
+        assert_ptr_equal(r->inner.p, secret_bytes(r->data_text) + strlen("{\"data\":"));
+}
+
 /* Numbers token by token, strings byte by byte, in the order in which they came. */
 static void what_passes_through_is_not_touched(void **state)
 {
@@ -426,11 +433,11 @@ static void what_passes_through_is_not_touched(void **state)
 
                 assert_int_equal(r.outcome, VAULT_OK);
                 assert_string_equal(secret_bytes(r.data_text), contents[i]);
-                assert_null(r.inner_text);
+                assert_null(r.inner.p);
                 vault_reply_done(&r);
                 r = read_kv(200, contents[i], "", "kv");
                 assert_true(r.looks_kv2);
-                assert_string_equal(secret_bytes(r.inner_text), contents[i]);
+                assert_inner(&r, contents[i]);
                 assert_non_null(strstr(secret_bytes(r.data_text), contents[i]));
                 vault_reply_done(&r);
         }
@@ -445,7 +452,7 @@ static void kv_of_both_versions_is_understood(void **state)
         assert_int_equal(r.outcome, VAULT_OK); /* v1: whatever is in it */
         assert_false(r.looks_kv2);
         assert_string_equal(r.lease_id, "");
-        assert_non_null(json_object_get(r.data, "data"));
+        assert_string_equal(secret_bytes(r.data_text), "{\"data\":{\"a\":1}}");
         vault_reply_done(&r);
 
         for (int i = 0; i < 2; i++) { /* older servers do not tell the type */
@@ -453,7 +460,7 @@ static void kv_of_both_versions_is_understood(void **state)
                 assert_int_equal(r.outcome, VAULT_OK);
                 assert_true(r.looks_kv2);
                 assert_null(json_object_get(r.data, "data"));
-                assert_string_equal(secret_bytes(r.inner_text), "{\"host\":\"db\"}");
+                assert_inner(&r, "{\"host\":\"db\"}");
                 assert_memory_equal(secret_bytes(r.data_text), "{\"data\":{\"host\":\"db\"},\"metadata\":{", 34);
                 vault_reply_done(&r);
         }
@@ -469,7 +476,7 @@ static void kv_of_both_versions_is_understood(void **state)
         for (int i = 0; i < 2; i++) { /* of a mount of version 1: a deleted one of version 2 is a 404 */
                 r = read_kv(200, i ? "null" : "7", i ? "2026-02-01T00:00:00Z" : "", "kv");
                 assert_int_equal(r.outcome, VAULT_OK);
-                assert_null(r.inner_text);
+                assert_null(r.inner.p);
                 assert_non_null(r.data_text);
                 vault_reply_done(&r);
         }

@@ -42,6 +42,7 @@ json_t *json_loadb(const char *bytes, size_t len, size_t flags, void *error);
 json_t *json_string(const char *text);
 json_t *json_stringn(const char *bytes, size_t len);
 json_t *json_integer(json_int_t number);
+int json_object_del(json_t *object, const char *key);
 int json_object_set_new(json_t *object, const char *key, json_t *value);
 int json_object_set_new_nocheck(json_t *object, const char *key, json_t *value);
 int json_object_update(json_t *object, json_t *other);
