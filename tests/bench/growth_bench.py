@@ -39,6 +39,11 @@ class StubVault(http.server.BaseHTTPRequestHandler):
         if self.path.endswith("/login"):
             body["auth"] = {"client_token": "hvs." + "x" * 30, "accessor": "a" * 24, "policies": ["bench"],
                             "lease_duration": 36000, "renewable": True, "token_type": "service"}
+        elif "/ui/mounts/kv/" in self.path:
+            body["data"] = {"path": "kv/", "type": "kv", "options": {"version": "2"}}
+        elif self.path.startswith("/v1/kv/data/"):
+            self.server.events["issued"].append(self.path)
+            body["data"] = {"data": {"value": self.server.value}, "metadata": {"version": 1, "deletion_time": "", "destroyed": False}}
         elif "/ui/mounts/" in self.path:
             body["data"] = {"path": "database/", "type": "database", "options": None}
         elif "/creds/" in self.path:
@@ -64,6 +69,7 @@ class StubVault(http.server.BaseHTTPRequestHandler):
 
 class StubServer(http.server.ThreadingHTTPServer):
     request_queue_size = 128
+    value = "small"  # Every KV secret has this value.
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), StubVault)
@@ -71,11 +77,11 @@ class StubServer(http.server.ThreadingHTTPServer):
 
 
 class Agent:
-    """An agent that has fetched so many leases, named r0, r1 and so on."""
+    """An agent that has fetched so many secrets, named r0, r1 and so on. By default they are leases."""
 
     command = (os.path.join(TOP, "build", "leasekeeperd"),)
 
-    def __init__(self, leases: int, stack: contextlib.ExitStack):
+    def __init__(self, leases: int, stack: contextlib.ExitStack, prefix: str = "database/creds"):
         self.vault = stack.enter_context(StubServer())
         threading.Thread(target=self.vault.serve_forever, daemon=True).start()
         stack.callback(self.vault.shutdown)
@@ -90,7 +96,7 @@ limits {{ max_connections = 4000 }}
 state_dir = "{directory}/state"
 log_level = "error"
 """)
-        blocks = [f'secret "r{i}" {{ path = "database/creds/r{i}"  grace = "0s"  allow {{ user = "{os.geteuid()}" }} }}\n'
+        blocks = [f'secret "r{i}" {{ path = "{prefix}/r{i}"  grace = "0s"  allow {{ user = "{os.geteuid()}" }} }}\n'
                   for i in range(leases)]
         for i in range(0, leases, FILE_BLOCKS):
             (directory / f"secrets-{i}.hcl").write_text("".join(blocks[i:i + FILE_BLOCKS]))
