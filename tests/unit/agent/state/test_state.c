@@ -18,6 +18,7 @@
 
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/secret.h"
 
 static char dir[64], where[80]; /* the state's folder, and what was made for it */
 
@@ -125,6 +126,29 @@ static void rule_10_longest_secret_is_saved_too(void **state)
                          0);
         assert_int_equal(load(st, "db"), 7);
         state_free(st);
+}
+
+/* The text spans several blocks of the file. In memory, the record must outlive the secret that it borrowed. */
+static void borrowed_text_is_saved_unchanged(void **state)
+{
+        cleanup_free char *expected = mem_printf("{\"a\":\"\\\"\u00e4\x7f\n\x01%*s\"}", 200000, "end");
+
+        (void)state;
+        for (int is_in_memory = 0; is_in_memory < 2; is_in_memory++) {
+                struct secret *text = secret_new_from(expected, strlen(expected));
+                struct state *st = opened("here");
+                cleanup_json json_t *content = NULL;
+                struct json_loans loans = {0};
+
+                if (is_in_memory)
+                        state_keep_secrets_in_memory(st);
+                assert_int_equal(
+                        state_save_secret(st, "db", json_pack("{s:o}", "data", json_borrow(&loans, text)), &loans), 0);
+                secret_free(text);
+                assert_int_equal(state_load_secret(st, "db", &content), 0);
+                assert_string_equal(json_str(content, "data"), expected);
+                state_free(st);
+        }
 }
 
 static void rule_10_state_is_its_owners_alone(void **state)
@@ -428,6 +452,7 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test_setup_teardown(rule_10_what_was_saved_is_there_for_the_next_life, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_longest_secret_is_saved_too, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(borrowed_text_is_saved_unchanged, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_state_is_its_owners_alone, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_folder_of_somebody_else_is_refused, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_second_agent_is_refused, set_up, tear_down),
