@@ -45,12 +45,12 @@ def servers(images, tmp_path_factory):
 
 @pytest.fixture
 def start(servers, tmp_path):
-    """Return a function that generates a project and starts it. Only the grace period differs from what a user gets."""
+    """Return a function that generates a project and starts it. The only edit to the project makes rotations quicker."""
     def start_project(kind):
         project = cleanup.enter_context(new_project(kind, servers, tmp_path))
         sql("USE myapp; CREATE TABLE posts (body TEXT); CREATE TABLE copies (body TEXT); CREATE TABLE finish (body TEXT)")
         config = project.directory / "agent/agent.hcl"
-        config.write_text(config.read_text().replace('secret "db" {', 'secret "db" {\n  grace = "2s"'))
+        config.write_text(config.read_text().replace('secret "db" {', 'secret "db" {\n  mint_burst = 20\n  grace = "2s"'))
         project.authorize()
         project.type(START)
         wait_until("the application", lambda: project.uses(project.user()))
