@@ -49,16 +49,38 @@ static bool is_written_to(struct store_secret *s, const char *destination)
         return false;
 }
 
+/* Return: new: the names of the secrets that read the same value as `named`, in order. The index spares a pass over all secrets. */
+static json_t *names_of_kv_value(const struct store *store, const struct store_secret *named)
+{
+        const struct store_mount *mount = store_mount(named);
+        cleanup_free char *short_path = short_form(mount, store_name(named));
+        size_t mount_len = strnlen(short_path, strlen(mount->path));
+        cleanup_free char *long_path = mem_printf("%sdata/%s", mount->path, short_path + mount_len);
+        const char *paths[] = {short_path, long_path};
+        const struct store_secret *next[] = {store_next_at(store, short_path, NULL),
+                                             store_next_at(store, long_path, NULL)};
+        json_t *names = json_array();
+
+        while (next[0] || next[1]) {
+                size_t first = next[1] && (!next[0] || strcmp(store_name(next[1]), store_name(next[0])) < 0);
+
+                if (reads_kv_value(next[first], store_name(named)))
+                        json_array_append_new(names, json_string(store_name(next[first])));
+                next[first] = store_next_at(store, paths[first], next[first]);
+        }
+        return names;
+}
+
 json_t *selection_names(const struct store *store, const char *text)
 {
         const struct store_secret *named = store_find(store, text);
         json_t *names;
 
-        if (named && !reads_kv_value(named, text))
-                return json_pack("[s]", text);
+        if (named)
+                return reads_kv_value(named, text) ? names_of_kv_value(store, named) : json_pack("[s]", text);
         names = json_array();
         for (struct store_secret *s = store_next(store, NULL); s; s = store_next(store, s))
-                if (named ? reads_kv_value(s, text) : (is_read_from(s, text) || is_written_to(s, text)))
+                if (is_read_from(s, text) || is_written_to(s, text))
                         json_array_append_new(names, json_string(store_name(s)));
         return names;
 }

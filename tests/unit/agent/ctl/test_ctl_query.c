@@ -121,6 +121,20 @@ static void rotate_describes_only_the_secrets_of_its_path(void **state)
         assert_int_equal(w->described, 2 * 3); /* Each is described before the request, and in both polls. */
 }
 
+/* A template's secret is named after its path. In KV version 2, that path has two forms. */
+static void rotate_of_a_kv_value_selects_both_forms(void **state)
+{
+        static const char *const secrets[][2] = {
+                {"kv2/data/x", "kv2/data/x"}, {"a", "kv2/x"}, {"z", "kv2/x"}, {"other", "kv2/data/xy"}};
+        struct world *w = *state;
+
+        for (size_t i = 0; i < array_len(secrets); i++)
+                store_set_mount(world_add(w, secrets[i][0], secrets[i][1], getuid()), "kv2/", "kv", 2);
+        assert_run(w, rotate, "kv2/data/x", CTL_FAILED, "",
+                   "leasekeeper: a: no new version after 30 s\nleasekeeper: kv2/data/x: no new version after 30 s\n"
+                   "leasekeeper: z: no new version after 30 s\n");
+}
+
 static void rotate_names_the_request_limit(void **state)
 {
         struct world *w = *state;
@@ -139,9 +153,9 @@ static void rotate_names_the_request_limit(void **state)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
-                T(status_and_wait_describe_one_secret), T(unknown_name_describes_nothing),
-                T(long_list_gets_the_whole_status),     T(rotate_describes_only_the_secrets_of_its_path),
-                T(rotate_names_the_request_limit),
+                T(status_and_wait_describe_one_secret),     T(unknown_name_describes_nothing),
+                T(long_list_gets_the_whole_status),         T(rotate_describes_only_the_secrets_of_its_path),
+                T(rotate_of_a_kv_value_selects_both_forms), T(rotate_names_the_request_limit),
         };
 
         return cmocka_run_group_tests_name("ctl_query", tests, NULL, NULL);
