@@ -173,8 +173,8 @@ func TestGetKeepsNumbersAndHidesValues(t *testing.T) {
 	}
 	var output bytes.Buffer
 	fmt.Fprintf(&output, "%v %+v %#v", secret, *secret, secret)
-	slog.New(slog.NewJSONHandler(&output, nil)).Info("", "secret", secret)
-	if text := output.String(); strings.Contains(text, "hunter2") || strings.Count(text, "[id password]") != 4 {
+	slog.New(slog.NewJSONHandler(&output, nil)).Info("", "secret", secret, "nested", []any{secret, struct{ S Secret }{*secret}})
+	if text := output.String(); strings.Contains(text, "hunter2") || strings.Count(text, "[id password]") != 6 {
 		t.Fatal(text)
 	}
 }
