@@ -10,9 +10,12 @@ from typing import Any
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
-from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed
+from psycopg.pq import TransactionStatus
+from psycopg.rows import tuple_row
+from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed, pool as sync_module, pool_async as async_module
 
 from ._client import Client
+from ._locks import LOCK_WORD, Locks
 from ._protocol import Error
 from ._rotation import Credentials, Rotation, Session, awaitable, call_in_thread, call_on_loop, run_blocking, try_statement
 
@@ -56,10 +59,14 @@ class _Session(Session):
     """The connection owns the session."""
 
     connection: weakref.ref[Any] | None = None
-    opened = next_drain = 0.0
 
     def __init__(self, pool: weakref.ref[Any], loop: asyncio.AbstractEventLoop | None) -> None:
         self.pool, self.loop = pool, loop
+        self.locks = Locks()
+
+    def needs_attention(self) -> bool:
+        """Return whether the connection must be closed or checked as soon as it is idle."""
+        return self.retired and not self.locks.is_settled()
 
 
 class PoolRotation(Rotation):
@@ -67,13 +74,18 @@ class PoolRotation(Rotation):
 
     is_postgresql = True
 
+    def reset(self) -> None:
+        super().reset()
+        self.closing: weakref.WeakKeyDictionary[Any, Any] = weakref.WeakKeyDictionary()  # The future of _close_idle() by pool.
+
     def is_closed(self) -> bool:
         return bool(getattr(self.owner(), "closed", False))
 
     def connection_class(self, pool: Any) -> Any:
-        """Return a subclass of the pool's connection class that logs in through this rotation."""
+        """Return a subclass of the pool's connection class that logs in through this rotation, and wrap the pool's putconn()."""
         if not hasattr(pool, "drain"):
             raise Error("leasekeeper needs psycopg_pool 3.3 or later; upgrade psycopg-pool")
+        _check_private_members(pool)
         rotation, base, pool_ref = self, pool.connection_class, weakref.ref(pool)
         is_async = isinstance(pool, AsyncConnectionPool)
         cursor_class = functools.cache(functools.partial(_reporting_cursor, self))
@@ -104,7 +116,7 @@ class PoolRotation(Rotation):
             session = _Session(pool_ref, asyncio.get_running_loop() if is_async else None)
             connection = await rotation.login(session, open_connection if is_async else awaitable(open_connection), test, sleep)
             connection.cursor_factory, connection._leasekeeper_session = cursor_class(connection.cursor_factory), session
-            session.opened, session.connection = time.monotonic(), weakref.ref(connection)
+            session.connection = weakref.ref(connection)
             return connection
 
         class Connection(base):  # type: ignore[misc, valid-type]
@@ -115,40 +127,114 @@ class PoolRotation(Rotation):
                 coroutine = login(super().connect, conninfo, kwargs)
                 return coroutine if is_async else run_blocking(coroutine)
 
+        def putconn(conn: Any) -> Any:
+            session = getattr(conn, "_leasekeeper_session", None)
+            if not session or not (session.retired or session.locks.may_be_held):
+                return plain_putconn(pool_ref(), conn)
+            coroutine = _return_connection(pool_ref(), conn, session)
+            return coroutine if is_async else run_blocking(coroutine)
+
+        plain_putconn: Any = type(pool).putconn
+        pool.putconn = putconn
         return Connection
 
     def retire(self, sessions: list[Any]) -> None:
-        now, due = time.monotonic(), {}
+        due = {}
         for session in sessions:
             if not isinstance(session, _Session) or not session.connection:
                 continue
             if getattr(session.connection(), "closed", True):
                 session.is_open = False
-            elif now >= session.next_drain and (pool := session.pool()) and (not session.loop or session.loop.is_running()):
-                # drain() misses a connection that the pool is still setting up, and nothing shows whether it did. It also replaces
-                # the new connections, so it is repeated at intervals that grow with the age of the old one.
-                session.next_drain = now + max(0.5, 2 * (now - session.opened))
+            elif session.needs_attention() and (pool := session.pool()) and session.connection() in pool._pool.copy():
                 due[pool] = session.loop
         for pool, loop in due.items():
+            if (future := self.closing.get(pool)) and not future.done():
+                continue
             if loop:
-                call_on_loop(loop, pool.drain)
+                self.closing[pool] = call_on_loop(loop, functools.partial(_close_idle, pool))
             else:
-                call_in_thread(pool.drain)
+                self.closing[pool] = call_in_thread(functools.partial(run_blocking, _close_idle(pool)))
+
+
+def _check_private_members(pool: Any) -> None:
+    """These members are first used in a rotation, which is too late to learn that one is missing."""
+    for owner, member in (pool, "_pool"), (pool, "_add_to_pool"), (pool, "run_task"), (sync_module, "AddConnection"):
+        if not hasattr(owner, member):
+            raise Error(f"psycopg_pool has no {member}, which leasekeeper needs; upgrade leasekeeper or use an older psycopg-pool")
+
+
+async def _result(value: Any) -> Any:
+    """Return the result of a method that is asynchronous only in an asynchronous pool."""
+    return await value if asyncio.iscoroutine(value) else value
+
+
+async def _check_locks(connection: Any) -> None:
+    kind: Any = psycopg.AsyncCursor if isinstance(connection, psycopg.AsyncConnection) else psycopg.Cursor
+    with connection._leasekeeper_session.locks.checking() as (query, row):
+        cursor = kind(connection, row_factory=tuple_row)
+        try:
+            await _result(cursor.execute(query, prepare=False))
+            row.extend(await _result(cursor.fetchone()))
+        finally:
+            await _result(connection.rollback())
+
+
+async def _return_connection(pool: Any, connection: Any, session: _Session) -> None:
+    try:
+        # The pool has yet to roll back an open transaction, so _close_idle() checks such a connection.
+        if session.locks.on_return(session.retired) and connection.pgconn.transaction_status == TransactionStatus.IDLE:
+            await _check_locks(connection)
+        if session.retired and not session.locks.may_be_held:
+            connection._expire_at = 0.0
+    finally:
+        await _result(type(pool).putconn(pool, connection))
+
+
+async def _close_idle(pool: Any) -> None:
+    """Replace the retired connections that are idle. The public drain() would also close those that hold a lock."""
+    def take() -> list[Any]:
+        taken = [connection for connection in pool._pool if connection._leasekeeper_session.needs_attention()]
+        for connection in taken:
+            pool._pool.remove(connection)
+        return sorted(taken, key=lambda connection: connection._leasekeeper_session.locks.may_be_held)  # A check can hang.
+
+    if is_async := isinstance(pool, AsyncConnectionPool):
+        async with pool._lock:
+            idle = take()
+    else:
+        with pool._lock:
+            idle = take()
+    for connection in idle:
+        if connection._leasekeeper_session.locks.may_be_held:
+            await _check_locks(connection)
+        if connection._leasekeeper_session.locks.may_be_held:
+            await _result(pool._add_to_pool(connection))
+        else:
+            await _result(connection.close())
+            pool.run_task((async_module if is_async else sync_module).AddConnection(pool))
+
+
+def _note_locks(cursor: Any, query: object) -> None:
+    cursor.connection._leasekeeper_session.locks.note(str(query), None, is_postgresql=True)
 
 
 def _reporting_cursor(rotation: Rotation, base: Any) -> Any:
-    """Return a subclass of a cursor class that reports failed statements, which may reveal that the user was dropped."""
+    """Return a subclass of a cursor class that notes locks, and reports failed statements, which may reveal a dropped user."""
     def reporting(method: Any) -> Any:
-        def call(*args: Any, **kwargs: Any) -> Any:
+        def call(cursor: Any, query: object, *args: Any, **kwargs: Any) -> Any:
+            if LOCK_WORD in str(query).lower():
+                _note_locks(cursor, query)
             try:
-                return method(*args, **kwargs)
+                return method(cursor, query, *args, **kwargs)
             except psycopg.Error as error:
                 rotation.on_statement_error(error)
                 raise
 
-        async def call_async(*args: Any, **kwargs: Any) -> Any:
+        async def call_async(cursor: Any, query: object, *args: Any, **kwargs: Any) -> Any:
+            if LOCK_WORD in str(query).lower():
+                _note_locks(cursor, query)
             try:
-                return await method(*args, **kwargs)
+                return await method(cursor, query, *args, **kwargs)
             except psycopg.Error as error:
                 rotation.on_statement_error(error)
                 raise
