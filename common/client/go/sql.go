@@ -58,6 +58,8 @@ type Connector struct {
 	base    func(user, password string) (driver.Connector, error)
 	driver  driver.Driver
 	rotator *rotation.Rotator
+
+	isPostgreSQL bool
 }
 
 // Connector is like [Client.OpenDB] for a driver that is configured in code. The function base returns the driver's own
@@ -79,8 +81,8 @@ func (c *Client) Connector(ctx context.Context, name string,
 	}
 	// These are the drivers of pgx and lib/pq. With any other, the pool assumes that the server can lock accounts.
 	kind := fmt.Sprintf("%T", connector.driver)
-	isPostgreSQL := kind == "*stdlib.Driver" || kind == "*pq.Driver"
-	connector.rotator, err = rotation.Start(ctx, agent.Client(*c), name, isPostgreSQL, test)
+	connector.isPostgreSQL = kind == "*stdlib.Driver" || kind == "*pq.Driver"
+	connector.rotator, err = rotation.Start(ctx, agent.Client(*c), name, connector.isPostgreSQL, test)
 	if err != nil {
 		return nil, err
 	}

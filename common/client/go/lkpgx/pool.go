@@ -3,6 +3,8 @@ package lkpgx
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,6 +17,9 @@ import (
 	"leasekeeper/internal/agent"
 	"leasekeeper/internal/rotation"
 )
+
+var errCopy = errors.New("leasekeeper: this configuration is a copy of a managed pool's, and would log in with that pool's secret; " +
+	"copy the configuration that was passed to lkpgx, or parse a new one")
 
 // Pool is a [pgxpool.Pool] that logs in with the username and password of a secret, and replaces its connections when the
 // secret rotates. The embedded pool can be passed to other code, but call Close on this one.
@@ -44,6 +49,9 @@ func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string,
 	if err := rotation.CheckDSN(config.ConnString()); err != nil {
 		return nil, err
 	}
+	if isManaged(config.ConnConfig.Tracer) {
+		return nil, errCopy
+	}
 	config = config.Copy()
 	template, beforeConnect := config.ConnConfig, config.BeforeConnect
 	if beforeConnect == nil {
@@ -63,8 +71,19 @@ func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string,
 	pool := &Pool{rotator: rotator}
 	created := make(chan struct{})
 	defer close(created)
+	// The pool takes its own tracer from this configuration. Its connections get the application's instead.
+	tracer := addTracer(template.Tracer, poolTracer{})
+	config.ConnConfig = template.Copy()
+	config.ConnConfig.Tracer = tracer
 	config.BeforeConnect = func(ctx context.Context, connConfig *pgx.ConnConfig) error {
 		<-created // With MinConns, the first logins begin before NewWithConfig has returned.
+		// A pool that is made from this pool's Config inherits this hook, which would silently replace its own credentials.
+		if connConfig.User != template.User || connConfig.Password != template.Password {
+			return errCopy
+		}
+		if connConfig.Tracer == tracer {
+			connConfig.Tracer = template.Tracer
+		}
 		if err := beforeConnect(ctx, connConfig); err != nil {
 			return err
 		}
@@ -92,22 +111,30 @@ func (p *Pool) prepareLogin(ctx context.Context, config *pgx.ConnConfig) error {
 	if err != nil {
 		return err
 	}
-	// Reset closes idle connections now, and the others when they return to the pool. A login for MinConns that is in progress
-	// becomes idle instead. It closes after its first use or at the next health check, and its version is kept until then.
-	session.OnRetire(p.Reset)
-
-	tracer := sessionTracer{session}
-	if config.Tracer == nil {
-		config.Tracer = tracer
-	} else {
-		config.Tracer = multitracer.New(config.Tracer, tracer)
-	}
+	c := &connection{session: session, prepared: map[string]string{}, pool: p.Pool, isIdle: true}
+	config.Tracer = addTracer(config.Tracer, sessionTracer{c})
 	onPgError := config.OnPgError
 	config.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
 		p.rotator.StatementFailed(err)
 		return onPgError == nil || onPgError(conn, err)
 	}
 	return nil
+}
+
+// isManaged reports whether a tracer comes from the Config of a managed pool.
+func isManaged(tracer pgx.QueryTracer) bool {
+	if multi, ok := tracer.(*multitracer.Tracer); ok {
+		return slices.ContainsFunc(multi.QueryTracers, isManaged)
+	}
+	_, ok := tracer.(poolTracer)
+	return ok
+}
+
+func addTracer(existing, added pgx.QueryTracer) pgx.QueryTracer {
+	if existing == nil {
+		return added
+	}
+	return multitracer.New(existing, added)
 }
 
 // tryLogin puts the credentials into config and tests them.
@@ -134,7 +161,7 @@ func tryLogin(ctx context.Context, config *pgx.ConnConfig, user, password string
 // sessionTracer closes a session when its login fails or its connection closes. The pool's own hooks miss failed logins and
 // hijacked connections.
 type sessionTracer struct {
-	session *rotation.Session
+	*connection
 }
 
 func (t sessionTracer) TraceConnectEnd(_ context.Context, data pgx.TraceConnectEndData) {
@@ -142,7 +169,9 @@ func (t sessionTracer) TraceConnectEnd(_ context.Context, data pgx.TraceConnectE
 		t.session.Close()
 		return
 	}
+	data.Conn.PgConn().CustomData()[connectionKey] = t.connection
 	closed := data.Conn.PgConn().CleanupDone()
+	t.session.OnRetire(func() { t.retire(closed) })
 	go func() {
 		<-closed
 		t.session.Close()
@@ -152,9 +181,3 @@ func (t sessionTracer) TraceConnectEnd(_ context.Context, data pgx.TraceConnectE
 func (sessionTracer) TraceConnectStart(ctx context.Context, _ pgx.TraceConnectStartData) context.Context {
 	return ctx
 }
-
-func (sessionTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
-	return ctx
-}
-
-func (sessionTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}

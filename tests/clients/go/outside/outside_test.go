@@ -257,3 +257,42 @@ func TestPostgreSQLCancelledTransactionIsHandledAsByTheBareDriver(t *testing.T) 
 func TestMySQLCancelledTransactionIsHandledAsByTheBareDriver(t *testing.T) {
 	compareWithBareDriver(t, "mysql", mysqlDSN, "%s:%s@"+mysqlDSN)
 }
+
+func TestCopyOfAPgxPoolCannotIgnoreItsOwnUser(t *testing.T) {
+	pool := must(lkpgx.New(ctx, client, "db", url))
+	defer pool.Close()
+	_, err := lkpgx.NewWithConfig(ctx, client, "punctuation", pool.Config())
+	config := pool.Config()
+	config.ConnConfig.User = database + "_static"
+	copied := must(pgxpool.NewWithConfig(ctx, config))
+	defer copied.Close()
+	for _, err := range []error{err, copied.Ping(ctx)} {
+		if err == nil || !strings.Contains(err.Error(), "copy of a managed pool") {
+			t.Errorf("got %v", err)
+		}
+	}
+	unchanged := must(pgxpool.NewWithConfig(ctx, pool.Config()))
+	defer unchanged.Close()
+	check(unchanged.Ping(ctx))
+	rotate(t, "db")
+	waitForRevocation(t)
+}
+
+func TestPgxPoolKeepsALockFromABatch(t *testing.T) {
+	pool := must(lkpgx.New(ctx, client, "db", url+"&pool_max_conns=1"))
+	defer pool.Close()
+	conn := must(pool.Acquire(ctx))
+	var batch pgx.Batch
+	batch.Queue("SELECT pg_advisory_lock($1)", 1)
+	check(conn.SendBatch(ctx, &batch).Close())
+	rotate(t, "db")
+	other := must(lkpgx.New(ctx, client, "db", url))
+	defer other.Close()
+	check(other.Ping(ctx)) // By now, the first pool has tested the new version too.
+	conn.Release()
+	var wasHeld bool
+	if check(pool.QueryRow(ctx, "SELECT pg_advisory_unlock(1)").Scan(&wasHeld)); !wasHeld {
+		t.Error("the rotation released the lock")
+	}
+	waitForRevocation(t)
+}
