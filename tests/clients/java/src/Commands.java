@@ -11,6 +11,7 @@ import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.sql.Connection;
+import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
@@ -47,7 +48,7 @@ public final class Commands {
             String[] words = line.split("\t");
             try {
                 replies.println("ok " + commands.run(words[0], words[1], Arrays.copyOfRange(words, 2, words.length)));
-            } catch (SQLException | InterruptedException | RuntimeException e) {
+            } catch (SQLException | InterruptedException | RuntimeException | Error e) {
                 e.printStackTrace();
                 replies.println("error " + (e + " caused by " + e.getCause()).replace('\n', ' '));
             }
@@ -62,6 +63,14 @@ public final class Commands {
             case "manage-again" -> Leasekeeper.manage(pool, "db");
             case "set-hook" -> pool.setExceptionOverrideClassName(args[0]);
             case "plain" -> pools.put(name, new HikariDataSource(config(args, 0)));
+            case "copy" -> pools.put(name, copy(pools.get(args[0]), args));
+            case "query-with" -> {
+                try (Connection connection = pool.getConnection(); PreparedStatement statement = connection.prepareStatement(args[0])) {
+                    statement.setString(1, args[1]);
+                    ResultSet rows = statement.executeQuery();
+                    return rows.next() ? rows.getString(1) : "";
+                }
+            }
             case "spring" -> pools.put(name, SpringApplication.run(Application.class, args).getBean(HikariDataSource.class));
             case "close" -> pool.close();
             case "load" -> startLoad(pool, Integer.parseInt(args[0]), Integer.parseInt(args[1]), args[2]);
@@ -91,6 +100,19 @@ public final class Commands {
             default -> throw new IllegalArgumentException("unknown command " + verb);
         }
         return "";
+    }
+
+    /** The arguments are the original's name, the copy's user, password and initializationFailTimeout, and "detach" or "keep". */
+    private static HikariDataSource copy(HikariDataSource original, String[] args) {
+        HikariConfig config = new HikariConfig();
+        original.copyStateTo(config);
+        config.setUsername(args[1]);
+        config.setPassword(args[2]);
+        config.setInitializationFailTimeout(Long.parseLong(args[3]));
+        if (args[4].equals("detach")) {
+            config.setDataSource(null);
+        }
+        return new HikariDataSource(config);
     }
 
     private static HikariConfig config(String[] args, int first) {

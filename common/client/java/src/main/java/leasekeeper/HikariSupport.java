@@ -12,6 +12,7 @@ import org.slf4j.LoggerFactory;
 /** Checks and accesses the parts of HikariCP that differ between its releases, or that are not meant for applications. */
 final class HikariSupport {
     private static final Logger LOG = LoggerFactory.getLogger(Leasekeeper.class);
+    private static final String PACKAGE = "com.zaxxer.hikari.";
 
     private HikariSupport() {
     }
@@ -57,7 +58,13 @@ final class HikariSupport {
         };
     }
 
-    private static Class<?> load(String name) throws ClassNotFoundException {
-        return Class.forName("com.zaxxer.hikari." + name, false, HikariConfig.class.getClassLoader());
+    /** Returns whether a method of HikariCP is on the calling thread's stack. */
+    static boolean isCalledFrom(String className, String methodName) {
+        return StackWalker.getInstance().walk(frames -> frames.anyMatch(
+                frame -> frame.getClassName().equals(PACKAGE + className) && frame.getMethodName().equals(methodName)));
+    }
+
+    static Class<?> load(String name) throws ClassNotFoundException {
+        return Class.forName(PACKAGE + name, false, HikariConfig.class.getClassLoader());
     }
 }

@@ -11,6 +11,7 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
@@ -27,7 +28,7 @@ import org.slf4j.LoggerFactory;
  * Moves a pool from one version of a secret to the next: test the version with a login, use it for new connections, evict the
  * old connections, keep their version alive, and acknowledge when the last one has closed. Queries do not pass through this class.
  *
- * <p>One thread follows the agent's stream, one tests versions, one finds closed connections, and one reports to the agent. The
+ * <p>One thread follows the agent's stream, one tests versions, one checks the connections, and one reports to the agent. The
  * reporting thread keeps the leases, so it never calls the driver, which may block.
  * All mutable state is guarded by this object's lock, which is never held during I/O.
  */
@@ -46,6 +47,7 @@ final class Rotation {
         private final Version version;
         private final long startedAt = now();
         private volatile Connection connection;
+        private volatile GuardedConnection guard; // Null for a server whose advisory locks are unknown to the library.
         private long openedAt;
         private Failure failure;
 
@@ -171,8 +173,13 @@ final class Rotation {
         Credentials credentials = session.version.credentials();
         try {
             Connection connection = open(credentials);
-            recordSuccess(session, connection, isPostgresql(connection));
-            return connection;
+            String product = productName(connection);
+            boolean isPostgresql = product.equals("PostgreSQL"); // A server that cannot be identified may lock accounts.
+            if (isPostgresql || product.equals("MySQL") || product.equals("MariaDB")) {
+                session.guard = new GuardedConnection(connection, isPostgresql);
+            }
+            recordSuccess(session, connection, isPostgresql);
+            return session.guard != null ? session.guard.proxy() : connection;
         } catch (SQLException e) {
             SQLException error = SqlErrors.redact(e, credentials);
             recordFailure(session, SqlErrors.classify(e, credentials), error);
@@ -225,12 +232,11 @@ final class Rotation {
         }
     }
 
-    /** A server that cannot be identified may lock accounts. */
-    private static boolean isPostgresql(Connection connection) {
+    private static String productName(Connection connection) {
         try {
-            return "PostgreSQL".equals(connection.getMetaData().getDatabaseProductName());
+            return String.valueOf(connection.getMetaData().getDatabaseProductName());
         } catch (SQLException | RuntimeException e) {
-            return false;
+            return "";
         }
     }
 
@@ -356,8 +362,8 @@ final class Rotation {
             changed = false;
         }
         if (control != null && takeEviction()) {
-            // This closes idle connections now, and the others when they return. If HikariCP's queue is full, the caller closes them.
-            startDaemon("evict", control::softEvictConnections);
+            // This can block, because the caller closes the connections if HikariCP's queue is full.
+            startDaemon("evict", () -> PoolEntry.evictAll(control));
         }
         try {
             keep();
@@ -385,6 +391,7 @@ final class Rotation {
             boolean checksAll = old.isEmpty() || sessions.size() - old.size() > MAX_UNCHECKED_POOLS * pool.getMaximumPoolSize();
             closed = new ArrayList<>(checksAll ? sessions : old);
         }
+        closed.stream().map(session -> session.guard).filter(Objects::nonNull).forEach(GuardedConnection::checkIfIdle);
         closed.removeIf(session -> !session.isClosed());
         synchronized (this) {
             if (sessions.removeAll(closed)) {
