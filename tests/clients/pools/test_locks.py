@@ -1,0 +1,105 @@
+"""Pool rule 9: a rotation does not release an advisory lock, and a released lock does not delay a rotation."""
+
+import pytest
+
+with_library = pytest.mark.only(condition=lambda driver, server: driver.is_library)
+on_postgresql = pytest.mark.only(condition=lambda driver, server: driver.is_library and server == "postgresql")
+on_mysql = pytest.mark.only(condition=lambda driver, server: driver.is_library and server == "mysql")
+
+
+def take(scenario):
+    return "SELECT PG_Try_Advisory_Lock(1)::int" if scenario.is_postgresql else "SELECT Get_Lock(CONCAT(DATABASE(), '.job'), 0)"
+
+
+def release(scenario):
+    return "SELECT pg_advisory_unlock(1)::int" if scenario.is_postgresql else "SELECT RELEASE_LOCK(CONCAT(DATABASE(), '.job'))"
+
+
+def is_held(scenario):
+    return scenario.sql(take(scenario)) == [["0"]]
+
+
+def rotate_and_assert_the_lock_survives(scenario, pool, old):
+    scenario.wait_until_kept(scenario.publish())
+    wait_for_the_switch(scenario)
+    assert [pool.user() for _ in range(3)] == [old] * 3
+    assert is_held(scenario)
+
+
+def wait_for_the_switch(scenario):
+    """A pool does not report that its test has passed. A pool that starts later takes at least as long for two logins."""
+    later = scenario.open(size=1)
+    later.user()
+    scenario.pools.pop()("close")
+    scenario.open(size=1).user()
+
+
+@with_library
+def test_lock_survives_a_rotation_until_it_is_released(scenario):
+    pool = scenario.start_agent().open(size=1)
+    old = pool.user()
+    assert pool("query", take(scenario)) == "1"
+    rotate_and_assert_the_lock_survives(scenario, pool, old)
+    assert pool("query", release(scenario)) == "1"
+    scenario.wait_until_retired()
+    assert pool.user() != old
+
+
+@with_library
+def test_lock_that_is_taken_during_a_rotation_survives(scenario):
+    pool = scenario.start_agent().open(size=1)
+    pool.begin("job")
+    scenario.wait_until_kept(scenario.publish())
+    wait_for_the_switch(scenario)
+    assert pool("run", "job", take(scenario)) == "1"
+    pool("commit", "job")
+    if scenario.program.driver.closes_idle:  # Otherwise the connection ends with the transaction's thread.
+        pool.user()
+        assert is_held(scenario)
+        assert pool("query", release(scenario)) == "1"
+    scenario.wait_until_retired()
+
+
+@with_library
+def test_released_refused_and_merely_mentioned_locks_do_not_delay_a_rotation(scenario):
+    scenario.start_agent()
+    pool, other = scenario.open(size=1), scenario.open(size=1)
+    assert (other("query", take(scenario)), pool("query", take(scenario)), other("query", release(scenario))) == ("1", "0", "1")
+    pool("query", "SELECT 'get_lock(x, 0)' AS advisory_lock")
+    scenario.publish()
+    scenario.wait_until_retired()
+
+
+@with_library
+def test_saturated_pool_that_locks_in_each_transaction_rotates(scenario):
+    pool = scenario.start_agent().open(size=1)
+    old = pool.user()
+    pool("load", 3, 0, f"SELECT ({take(scenario)}) + ({release(scenario)})")
+    scenario.publish()
+    scenario.wait_until_retired()
+    assert old not in scenario.users()
+    assert pool.stop_load_without_failure()
+
+
+@on_postgresql
+def test_lock_survives_a_failed_check_and_is_checked_again(scenario):
+    pool = scenario.start_agent().open(size=1)
+    old = pool.user()
+    scenario.sql("REVOKE SELECT ON pg_locks FROM PUBLIC")
+    assert pool("query", take(scenario)) == "1"
+    rotate_and_assert_the_lock_survives(scenario, pool, old)
+    assert pool("query", release(scenario)) == "1"
+    scenario.sql("GRANT SELECT ON pg_locks TO PUBLIC")
+    scenario.wait_until_retired()
+
+
+@on_mysql
+def test_lock_with_a_computed_name_survives_among_many_others(scenario):
+    pool = scenario.start_agent().open(size=1)
+    old = pool.user()
+    name = "(SELECT CONCAT(DATABASE(), '.job'))"
+    assert pool("query", f"SELECT GET_LOCK({name}, 0)") == "1"
+    pool("query", "SELECT " + " + ".join(f"GET_LOCK('item{n}', 0) + RELEASE_LOCK('item{n}')" for n in range(100)))
+    rotate_and_assert_the_lock_survives(scenario, pool, old)
+    assert pool("query", f"SELECT RELEASE_LOCK({name})") == "1"
+    scenario.wait_until_retired()
