@@ -262,7 +262,7 @@ static char *withdraw_role(void)
         world.content++;
         run_past_lease(2);
         control = world_control(&arg);
-        status = control->status(arg);
+        status = control->status(0, arg);
         assert_int_equal(json_integer_value(json_object_get(status, "leaving")), 1);
         assert_int_equal(json_array_size(json_object_get(status, "leaving_secrets")), 1);
         leaving = json_array_get(json_object_get(status, "leaving_secrets"), 0);
@@ -275,7 +275,7 @@ static void assert_pending_lease(bool is_held)
 {
         void *arg;
         const struct store_control *control = world_control(&arg);
-        cleanup_json json_t *status = control->status(arg);
+        cleanup_json json_t *status = control->status(0, arg);
         const json_t *list = json_object_get(json_array_get(json_object_get(status, "leaving_secrets"), 0), "pending");
 
         assert_int_equal(json_array_size(list), 1);

@@ -806,7 +806,7 @@ static bool is_left_alone(unsigned o)
 
         if (!h.output[o].is_overwritten || h.output[o].overwrites < 2)
                 return false;
-        status = control->status(arg);
+        status = control->status(0, arg);
         warnings = json_object_get(status, "warnings");
         for (size_t i = 0; i < json_array_size(warnings); i++)
                 if (strstr(json_string_value(json_array_get(warnings, i)), warning))

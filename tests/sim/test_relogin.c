@@ -305,7 +305,7 @@ static bool status_advises_force(void)
 {
         void *arg;
         const struct store_control *control = world_control(&arg);
-        json_t *status = control->status(arg), *warning;
+        json_t *status = control->status(0, arg), *warning;
         bool is_advised = false;
         size_t i;
 

@@ -78,7 +78,7 @@ static inline unsigned count_warnings(const char *text)
 {
         void *arg;
         const struct store_control *control = world_control(&arg);
-        json_t *status = control->status(arg), *warnings = json_object_get(status, "warnings");
+        json_t *status = control->status(0, arg), *warnings = json_object_get(status, "warnings");
         unsigned count = 0;
 
         for (size_t i = 0; i < json_array_size(warnings); i++)
