@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import re
 import shlex
 import subprocess
 
@@ -17,6 +18,9 @@ pytestmark = [pytest.mark.vault, pytest.mark.mysql]
 
 NUMBERS = itertools.count()
 (SIDECAR,) = blocks_in(section_of("docs/CONTAINERS.md", "The database role"))
+TUTORIAL = blocks_in(section_of("docs/GETTING-STARTED.md", "rotating database user"))[0].partition("vault kv put")[0]
+FAILOVER = blocks_in(section_of("docs/OPERATING.md", "fails over"))[0].partition(" &&\n    vault kv patch")[0]
+on_both_pages = pytest.mark.parametrize("script", [SIDECAR, TUTORIAL], ids=["sidecar", "tutorial"])
 
 
 class Site:
@@ -30,9 +34,10 @@ class Site:
                "VAULT_TOKEN": self.vault.token, "VAULT_FORMAT": "json", "DB_HOST": REMOTE, "DB_PORT": str(self.database.port)}
         return subprocess.run(plain_shell.arguments(script, setup), env=env | variables, capture_output=True, text=True, check=False)
 
-    def create_role(self, name, **variables):
-        """Run the sidecar's commands for an application with this name."""
-        return self.run(SIDECAR.replace("myapp", name).replace("vault secrets enable database", ":"), **variables)
+    def create_role(self, name, script=SIDECAR, **variables):
+        """Run a page's commands for an application with this name, and with the account vault_NAME."""
+        script = re.sub(r"(USER |TO |username=)vault\b", r"\1vault_myapp", script).replace("vault secrets enable database", ":")
+        return self.run(re.sub("myapp|notes", name, script), **variables)
 
     def issue(self, role):
         return self.vault.read(f"database/creds/{role}")
@@ -92,6 +97,7 @@ def test_second_run_leaves_vault_its_account_and_the_role_its_changes(site, name
     succeeds(site.create_role(name))
     lease = site.issue(name)
     site.vault.write(f"database/roles/{name}", {"default_ttl": "5m"})
+    site.database.sql("DROP DATABASE vault_admin")  # An earlier release had no procedure, and its upgrade is this second run.
     assert "Access denied" in site.create_role(name).stderr
     site.vault.write(f"database/reset/{name}")
     site.revoke(lease)
@@ -99,15 +105,38 @@ def test_second_run_leaves_vault_its_account_and_the_role_its_changes(site, name
 
 
 @pytest.mark.parametrize(("host", "transport"), [(REMOTE, "SSL/TLS"), ("127.0.0.1", "TCP/IP")])
-def test_sidecars_role_uses_tls_unless_the_server_is_local(site, name, host, transport):
-    succeeds(site.create_role(name, DB_HOST=host))
+@on_both_pages
+def test_role_uses_tls_unless_the_server_is_local(site, name, script, host, transport):
+    succeeds(site.create_role(name, script, DB_HOST=host))
     site.revoke(site.issue(name))
     assert transports(site.database, f"vault_{name}") == {transport}
 
 
-def test_sidecars_role_verifies_the_server_with_a_ca(site, name, tmp_path):
-    assert "unknown authority" in site.create_role(name, DB_CACERT=make_certificate(tmp_path, "other")).stderr
-    site.database.sql(f"DROP USER vault_{name}")
-    succeeds(site.create_role(name, DB_CACERT=site.database.ca_file))
+@on_both_pages
+def test_role_verifies_the_server_with_a_ca(site, name, script, tmp_path):
+    assert "unknown authority" in site.create_role(name, script, DB_CACERT=make_certificate(tmp_path, "other")).stderr
+    site.database.sql(f"DROP USER vault_{name}; DROP DATABASE {name}")
+    succeeds(site.create_role(name, script, DB_CACERT=site.database.ca_file))
     site.revoke(site.issue(name))
     assert transports(site.database, f"vault_{name}") == {"SSL/TLS"}
+
+
+def test_move_from_a_local_to_a_remote_server_adds_tls(site, name):
+    succeeds(site.create_role(name, DB_HOST="127.0.0.1"))
+    succeeds(site.run(FAILOVER.replace("notes", name)))
+    site.revoke(site.issue(name))
+    assert transports(site.database, f"vault_{name}") == {"TCP/IP", "SSL/TLS"}
+
+
+def test_failover_keeps_verifying_the_server(site, name):
+    """The certificate names only REMOTE, and the system's CAs do not include it."""
+    failover = FAILOVER.replace("notes", name)
+    succeeds(site.create_role(name, DB_CACERT=site.database.ca_file))
+    assert "x509" in site.run(failover, DB_HOST="LOCALHOST").stderr
+    succeeds(site.run(failover))
+    site.revoke(site.issue(name))
+    assert transports(site.database, f"vault_{name}") == {"SSL/TLS"}
+
+    url = f"{{{{username}}}}:{{{{password}}}}@tcp({REMOTE}:{site.database.port})/?tls=true"
+    site.vault.write(f"database/config/{name}", {"connection_url": url, "tls_ca": "", "verify_connection": False})
+    assert "x509" in site.run(failover.replace("connection_url=", "verify_connection=true connection_url=")).stderr

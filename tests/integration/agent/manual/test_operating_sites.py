@@ -144,14 +144,14 @@ def test_program_gets_only_an_address_that_vault_accepts(host, follow, scratch):
         host.sh("leasekeeper rotate dbinfo")
         assert host.get("dbinfo") == old
 
-    assert host.run(f"DB_PORT={free_port()}\n" + code(task, "vault write")).returncode != 0
+    assert host.run(f"DB_PORT={free_port()}\n" + code(task, "case")).returncode != 0
     assert_old_address()
     server = new_database(scratch, f"{host.reader.home.name}-moved")
     try:
         server.start()
         server.sql("""CREATE DATABASE notes; CREATE TABLE notes.notes (id INT); CREATE USER vault IDENTIFIED BY 'on-both-servers';
             GRANT CREATE USER ON *.* TO vault; GRANT SELECT, INSERT ON notes.notes TO vault WITH GRANT OPTION""")
-        follow(f"DB_PORT={server.port}\n" + code(task, "vault write"), assert_old_address)
+        follow(f"DB_PORT={server.port}\n" + code(task, "case"), assert_old_address)
         host.sh(code(task, "leasekeeper rotate"))
         assert host.get("dbinfo") == {**old, "port": str(server.port)} and accepts(server, host.get("db"))
     finally:

@@ -2,12 +2,14 @@
 
 import contextlib
 import itertools
+import shutil
 import subprocess
 
 import pytest
 
 from manual import blocks_in, replace_all, section_of
-from postgresql import program
+from postgresql import PostgreSql, program
+from remote_database import REMOTE, make_certificate
 from servers import wait_until
 from sites import follow, host, hosts, on_sites, prefix, refuse, site  # noqa: F401
 
@@ -21,7 +23,7 @@ NUMBERS = itertools.count()
 class Setup:
     """The site's own mount serves MariaDB, so each test has another one. It also has a database and accounts of its own."""
 
-    def __init__(self, host, server):
+    def __init__(self, host, server, ssl_mode="disable"):
         self.host, self.server, self.name = host, server, f"shop{next(NUMBERS)}"
         self.mount = f"{host.database_mount}-{self.name}"
         sql, commands = blocks_in(section_of("docs/POSTGRESQL.md", "Roles that can be dropped"))
@@ -29,6 +31,7 @@ class Setup:
         host.vault.write(f"sys/mounts/{self.mount}", {"type": "database"})
         self.commands = replace_all(commands, {
             " database/": f" {self.mount}/", "db.example:5432/notes": f"127.0.0.1:{server.port}/{self.name}",
+            "sslmode=require": f"sslmode={ssl_mode}",
             "notes_": f"{self.name}_"})
         self.initial = {"username": f"{self.name}_vault", "password": "initial"}
 
@@ -36,9 +39,9 @@ class Setup:
         return self.host.vault.read(f"{self.mount}/creds/{self.host.role}")
 
     @contextlib.contextmanager
-    def session(self, login):
-        with subprocess.Popen([program("psql"), "-XAtqw", "-h", "127.0.0.1", "-p", str(self.server.port), self.name], text=True,
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+    def session(self, login, database=None):
+        with subprocess.Popen([program("psql"), "-XAtqw", "-h", "127.0.0.1", "-p", str(self.server.port), database or self.name],
+                              text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               env={"PGUSER": login["username"], "PGPASSWORD": login["password"]}) as psql:
             yield psql
 
@@ -74,6 +77,38 @@ def test_role_is_dropped_although_it_created_tables(host, follow, setup):
         assert "connection to server was lost" in revoked.communicate("SELECT 1;\n")[0]
         assert first_row(bystander, "DROP TABLE created, later; SELECT 2;") == "2"
     assert not setup.accepts(old["data"]) and setup.accepts(other["data"])
+
+
+@on_sites("tutorial")
+def test_revocation_ends_a_session_in_another_database(host, setup):
+    host.sh(setup.commands)
+    old, other = setup.issue(), setup.issue()
+    with setup.session(old["data"], "postgres") as revoked, setup.session(other["data"], "postgres") as bystander:
+        pid = first_row(revoked, "SELECT pg_backend_pid();")
+        assert first_row(bystander, "SELECT 1;") == "1"
+        host.vault.write("sys/leases/revoke", {"lease_id": old["lease_id"], "sync": True})
+        wait_until("the session to end", lambda: not setup.server.sql(f"SELECT 1 FROM pg_stat_activity WHERE pid = {int(pid)}"))
+        assert first_row(bystander, "SELECT 2;") == "2"
+
+
+@on_sites("tutorial")
+def test_vault_connects_only_with_tls(host, postgresql, scratch):
+    assert "refused TLS" in host.run(Setup(host, postgresql, "require").commands).stderr
+    server = PostgreSql(scratch, "postgresql-tls")
+    certificate = make_certificate(server.folder, "server")
+    server.ids.give(certificate.with_suffix(".key"), server.uid, 0o600)
+    ca = shutil.copy(certificate, scratch.top)  # where Vault can read it
+    try:
+        server.start("ssl=on", f"ssl_cert_file={certificate}", f"ssl_key_file={certificate.with_suffix('.key')}")
+        verifying = Setup(host, server, f"verify-full&sslrootcert={ca}")
+        assert "x509" in host.run(verifying.commands).stderr, "the certificate does not name 127.0.0.1"
+        for setup, address in (Setup(host, server, "require"), "127.0.0.1"), (verifying, REMOTE):
+            host.sh(setup.commands.replace("127.0.0.1", address))
+            assert setup.accepts(setup.issue()["data"])
+        used = server.sql("SELECT DISTINCT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename LIKE '%_vault'")
+        assert used == [["t"]]
+    finally:
+        server.stop()
 
 
 @on_sites("tutorial")

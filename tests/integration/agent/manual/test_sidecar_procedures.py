@@ -34,7 +34,7 @@ def empty(host):  # noqa: F811
     host.reload()
     host.sh("vault lease revoke -sync -force -prefix database/creds/myapp\nvault delete database/static-roles/myapp-static\n"
             "vault delete database/config/myapp")
-    host.database.sql("DROP DATABASE IF EXISTS myapp; DROP USER IF EXISTS myapp, vault_myapp")
+    host.database.sql("DROP DATABASE IF EXISTS myapp; DROP DATABASE IF EXISTS vault_admin; DROP USER IF EXISTS myapp, vault_myapp")
 
 
 def serve(host, path):  # noqa: F811
