@@ -65,7 +65,8 @@ public final class Commands {
             case "plain" -> pools.put(name, new HikariDataSource(config(args, 0)));
             case "copy" -> pools.put(name, copy(pools.get(args[0]), args));
             case "query-with" -> {
-                try (Connection connection = pool.getConnection(); PreparedStatement statement = connection.prepareStatement(args[0])) {
+                try (Connection connection = pool.getConnection();
+                        PreparedStatement statement = connection.prepareStatement(args[0])) {
                     statement.setString(1, args[1]);
                     ResultSet rows = statement.executeQuery();
                     return rows.next() ? rows.getString(1) : "";

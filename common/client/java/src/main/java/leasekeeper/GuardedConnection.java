@@ -16,7 +16,8 @@ import org.slf4j.LoggerFactory;
 
 /**
  * Sits between HikariCP and a driver's connection, and postpones its eviction while it holds an advisory lock (pool rule 9).
- * Only the connection's current user changes the locks. This object's monitor orders that with an eviction, and is free during a query.
+ * Only the connection's current user changes the locks. This object's monitor orders that with an eviction.
+ * The monitor is free during a query.
  */
 final class GuardedConnection implements InvocationHandler {
     private static final Logger LOG = LoggerFactory.getLogger(Leasekeeper.class);
