@@ -72,7 +72,7 @@ class PoolFixture:
             "revocation_statements": [
                 'DROP ROLE IF EXISTS "{{name}}"', "COMMIT",
                 "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
-                "WHERE datname = current_database() AND usesysid IS NOT NULL AND usename IS NULL"]}
+                "WHERE usesysid IS NOT NULL AND usename IS NULL"]}
 
     def _set_up_mysql(self, password: str) -> tuple[dict[str, Any], dict[str, Any]]:
         name, is_mariadb = self.database, self.server.kind == "mariadb"
