@@ -72,6 +72,12 @@ def test_default_is_stored_and_read_if_there_is_no_value(site):
     assert site.history("app") == ["default"]
 
 
+def test_each_of_two_absent_secrets_gets_its_default(site):
+    site.start("{{ $a := secret `KV/a` }}{{ $b := secret `KV/b` }}"
+               "{{ if not $a }}{{ secret `KV/a` `p=one` }}{{ end }}{{ if not $b }}{{ secret `KV/b` `p=two` }}{{ end }}done")
+    assert (site.history("a"), site.history("b")) == (["one"], ["two"])
+
+
 def test_copy_never_holds_a_placeholder_and_follows_its_source(site):
     site.put("app", "one")
     site.start("{{ $_ := secret `KV/copy` (print `p=` (secret `KV/app`).Data.data.p) }}done", EVERY_SECOND)
