@@ -228,8 +228,8 @@ static void check_one(struct trial *t)
         check_hooks(t->row, &c->hooks);
         if (r == 0 && memmem(secret_bytes(output), secret_len(output), NO_VALUE, strlen(NO_VALUE)))
                 check_note(t->row, t->row->verdict, "it contains \"" NO_VALUE "\" because a key is missing");
-        if (t->pass.missing_keys)
-                note_masked(t, t->row->verdict, t->pass.missing_keys);
+        if (t->pass.missing_keys) /* An incomplete pass can already know that the complete one would fail. */
+                note_masked(t, c->may_print_missing ? t->row->verdict : CHECK_FAILS, t->pass.missing_keys);
         render_pass_done(&t->pass);
         json_decref(t->computed);
 }

@@ -65,7 +65,7 @@ int template_execute(const struct template *t, const struct template_world *worl
         else if (result < 0)
                 *ret_error = r->error;
         missing = run_miss_finish(r);
-        if (result == 0 && options && options->ret_missing)
+        if (result >= 0 && options && options->ret_missing)
                 *options->ret_missing = missing;
         else
                 mem_free(missing);

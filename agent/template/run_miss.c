@@ -183,6 +183,8 @@ static void describe(struct run *r, const struct miss *miss)
         char quoted[RUN_QUOTE_LEN];
         unsigned line, column;
 
+        if (r->incomplete && !miss->path) /* The value may be in a secret that has not arrived. */
+                return;
         for (size_t i = 0; i < all->named_len; i++)
                 if (all->named[i] == miss->at || i == NAMED_MAX)
                         return;

@@ -128,7 +128,7 @@ struct template_options {
         bool discards_output;      /* Nobody reads the output. */
         uint32_t cpu_limit_msec; /* 0: the default */
         const char *identity;    /* Executions with the same identity draw the same random numbers. May be NULL. */
-        char **ret_missing;      /* On success, gets a new text that names the printed missing keys, or NULL. May be NULL. */
+        char **ret_missing;      /* Unless the pass fails, gets a new text that names the missing values it used, or NULL. May be NULL. */
 };
 
 #define TEMPLATE_INCOMPLETE 1

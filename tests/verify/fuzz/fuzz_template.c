@@ -64,7 +64,7 @@ static void execute(const struct template *t, struct world *w)
         must(!error || !strstr(error, VALUE) || (r == -ENOKEY && w->has_value_in_path) ||
              memmem(w->text, w->text_len, VALUE, strlen(VALUE)));
         must(secret_len(out) <= TEMPLATE_OUTPUT_MAX);
-        must(!missing || (r == 0 && strncmp(missing, "fuzz:", 5) == 0 && utf8_is_valid(missing, strlen(missing))));
+        must(!missing || (r >= 0 && strncmp(missing, "fuzz:", 5) == 0 && utf8_is_valid(missing, strlen(missing))));
         must(!missing || !strstr(missing, VALUE) || w->has_value_in_path ||
              memmem(w->text, w->text_len, VALUE, strlen(VALUE)));
         mem_free(missing);

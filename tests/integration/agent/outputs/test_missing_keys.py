@@ -81,6 +81,13 @@ def test_typo_fails_until_the_template_is_corrected(site):
     agent.wait_log("ready: all required secrets are published")
 
 
+def test_live_check_names_a_key_of_a_template_that_it_cannot_render(site):
+    user = "{{ (secret `database/creds/db`).Data.username }}"
+    assert site.configure(template("out", user + PASSWORD)).check("-check=live").returncode == 0
+    check = site.configure(template("out", user + TYPO)).check("-check=live")
+    assert check.returncode == 1 and ".Data.pasword is missing in kv/app" in check.stdout
+
+
 def test_lost_key_does_not_end_an_agent_that_has_an_earlier_output(site):
     """The second template ends the agent, and the reason names the first template that counts."""
     fatal = template("fatal", "{{ if .Data.stop }}{{ parseInt `x` }}{{ end }}")

@@ -215,14 +215,15 @@ static void cycles_and_shared_marks_are_searched_once(void **state)
                 "t:2:26: $d.y is missing in kv/a; t:2:10: $d.x is missing in kv/a");
 }
 
-static void execution_without_output_reports_nothing(void **state)
+static void incomplete_pass_names_only_keys_of_the_secrets_that_it_has(void **state)
 {
-        char *report = NULL;
+        cleanup_free char *report = NULL;
 
         (void)state;
         assert_true(execute("{{ $d.x }}{{ parseInt `a` }}", &report) < 0);
-        assert_int_equal(execute("{{ $d.x }}{{ secret `kv/late` }}", &report), TEMPLATE_INCOMPLETE);
         assert_null(report);
+        assert_int_equal(execute("{{ (secret `kv/late`).Data.p }}{{ $d.x }}", &report), TEMPLATE_INCOMPLETE);
+        assert_string_equal(report, "t:2:35: $d.x is missing in kv/a");
 }
 
 static void rule_has_a_verdict_for_each_kind_and_use(void **state)
@@ -329,7 +330,7 @@ int main(void)
                 cmocka_unit_test(at_most_eight_places_are_named),
                 cmocka_unit_test(long_loops_lose_no_report),
                 cmocka_unit_test(cycles_and_shared_marks_are_searched_once),
-                cmocka_unit_test(execution_without_output_reports_nothing),
+                cmocka_unit_test(incomplete_pass_names_only_keys_of_the_secrets_that_it_has),
                 cmocka_unit_test(rule_has_a_verdict_for_each_kind_and_use),
                 cmocka_unit_test(error_gives_an_example_of_a_default),
                 cmocka_unit_test(null_fails_only_as_a_placeholder),
