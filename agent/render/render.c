@@ -92,6 +92,17 @@ static void fail(struct render *r, char *error)
                           r->cfg->destination, error);
 }
 
+/*
+ * A command may open the file again after each write. It must not run again at every render, nor at every start if the previous
+ * start has closed the file already.
+ */
+static bool may_close(const struct render *r)
+{
+        if (r->has_written)
+                return r->written_perms != r->cfg->mode;
+        return r->cfg->mode != MODE_UNSET || !r->access.was_open_at_start;
+}
+
 static void write_output(struct render *r, const struct secret *output, const struct render_pass *p)
 {
         const struct render_config *c = r->cfg;
@@ -103,8 +114,8 @@ static void write_output(struct render *r, const struct secret *output, const st
         f.last_acl = r->target.acl;
         f.is_restore = r->target.restore == RESTORE_DUE;
         f.has_secret = p->has_private_input;
-        /* At any other time, a command that opens the file again would run at every render. */
-        f.may_close = !r->has_written || r->written_perms != c->mode;
+        f.may_close = may_close(r);
+        f.is_first = !r->has_written;
         f.access = &r->access;
         target_save_ahead(&r->target, p->snapshot);
         if (c->is_overruled)

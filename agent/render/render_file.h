@@ -24,6 +24,7 @@ struct render_access { /* What the writes of one destination have done about oth
         bool is_private;     /* The last write chose a mode that refuses other users. */
         bool was_closed;     /* A write of this run closed the file although the template names no reader, which was logged. */
         bool has_lost_owner; /* As in struct mode_facts. render_record.c also restores it from the previous run. */
+        bool was_open_at_start; /* The first write of this run, or until then of the previous one, found a file to be closed. */
 };
 
 struct render_file {
@@ -35,7 +36,8 @@ struct render_file {
         bool create_folders, backup, append, in_place;
         bool is_write_to_file; /* A link is followed if the link rule allows it, and another mode counts as a change. */
         bool has_secret;       /* The template has read Vault or a private file. */
-        bool may_close;        /* Closing the file to other users counts as a change, even if its content is the same. */
+        bool may_close;        /* Closing the file to other users, or undoing that, counts as a change of an unchanged file. */
+        bool is_first;         /* It is the destination's first write since the start. */
         struct render_access *access; /* A write reads and updates it. May be NULL. */
 };
 

@@ -18,12 +18,14 @@ static const char *describe_destination(const struct target *t, bool is_writing)
 json_t *render_describe(const struct target *t, bool is_writing)
 {
         const char *destination = describe_destination(t, is_writing), *kv1_text = ((const struct render *)t)->kv1_text;
-        json_t *lost_owner = ((const struct render *)t)->access.has_lost_owner ? json_true() : NULL;
+        const struct render_access *access = &((const struct render *)t)->access;
+        json_t *lost_owner = access->has_lost_owner ? json_true() : NULL;
+        json_t *was_open = access->was_open_at_start && t->delivery.actions_len > 0 ? json_true() : NULL;
 
-        if (!destination && !kv1_text && !lost_owner)
+        if (!destination && !kv1_text && !lost_owner && !was_open)
                 return NULL;
-        return json_pack("{s:s*, s:s*, s:o*}", "destination", destination, "kv1_text", kv1_text, "lost_owner",
-                         lost_owner);
+        return json_pack("{s:s*, s:s*, s:o*, s:o*}", "destination", destination, "kv1_text", kv1_text, "lost_owner",
+                         lost_owner, "was_open", was_open);
 }
 
 /* Releases up to 0.6.0 did not save "destination". Their records list leases only for a file that was written. */
@@ -38,6 +40,7 @@ void render_on_record(struct render *r, const json_t *record)
         if (json_str(record, "kv1_text"))
                 r->kv1_text = mem_strdup(json_str(record, "kv1_text"));
         r->access.has_lost_owner = json_is_true(json_object_get(record, "lost_owner"));
+        r->access.was_open_at_start = json_is_true(json_object_get(record, "was_open"));
 }
 
 /*

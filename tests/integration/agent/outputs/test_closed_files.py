@@ -151,6 +151,22 @@ def test_unchanged_file_is_closed_with_its_backup_and_runs_its_command_once(site
     assert site.agent.read("ran") == "\n" and CLOSED not in site.agent.log()
 
 
+def test_command_that_opens_the_file_is_not_repeated_at_each_start(site):
+    path = site.make("out", 0o644, "first")
+    site.template("out", f'command = "chmod 644 {path}; echo >> @/ran"')
+    for _ in range(3):
+        assert site.agent.run("-exit-after-auth") == 0
+    assert (mode(path), site.agent.read("ran")) == (0o644, "\n")
+
+
+def test_perms_open_a_closed_file_but_not_a_private_one(site):
+    closed, private = site.make("closed", 0o640, "first"), site.make("private", 0o600, "first")
+    for name in ("closed", "private"):
+        site.template(name, 'perms = "0644"')
+    assert site.agent.run("-exit-after-auth") == 0
+    assert (mode(closed), mode(private)) == (0o644, 0o600)
+
+
 def test_live_check_announces_a_file_that_it_cannot_render(site):
     site.template("out", text="{{ (secret `database/creds/db`).Data.username }}")
     live = site.agent.check("-check=live")
