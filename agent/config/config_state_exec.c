@@ -52,18 +52,21 @@ static void check_next_login(struct config_reader *r, const char *where)
 static void choose_on_stop(struct config_reader *r, const char *where)
 {
         struct config *c = r->config;
-        bool has_other_consumers = c->secrets_len > 0 || c->proxies_len > 0 || c->sinks_len > 0;
+        bool may_revoke = !r->compat && c->secrets_len == 0 && c->proxies_len == 0 && c->sinks_len == 0;
 
         if (c->has_on_stop)
                 return;
-        if (r->compat || has_other_consumers) {
+        if (may_revoke) /* A login that is still saved only postpones this until the next boot. */
+                config_warn_at(r, where,
+                               "exec: without a saved login, the agent revokes its leases when it stops; set on_stop = "
+                               "\"keep\" if anything uses them after the program has exited, and otherwise \"auto\"");
+        if (config_saves_secrets(c))
+                return;
+        c->revoke_on_stop = c->keep_if_connected = may_revoke;
+        if (!may_revoke)
                 config_warn_at(r, where,
                                "exec: no login is saved, so each restart leaves its leases until they expire; add "
                                "on_stop = \"auto\" unless a program outlives the agent");
-                return;
-        }
-        c->revoke_on_stop = true;
-        c->keep_if_connected = true;
 }
 
 static void warn_of_exposure(struct config_reader *r, const char *where)
@@ -96,7 +99,7 @@ void config_hide_state_from_exec(struct config_reader *r, const char *where)
                 check_next_login(r, where);
                 c->hides_state_from_exec = !has_saved_login(c);
         }
-        if (c->is_state_dir_default && !config_saves_secrets(c))
+        if (c->is_state_dir_default)
                 choose_on_stop(r, where);
         warn_of_exposure(r, where);
 }

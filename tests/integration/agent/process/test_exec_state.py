@@ -42,6 +42,7 @@ def test_nothing_is_saved_and_a_stop_leaves_nothing_in_vault(scene, agent):
     start(scene)
     assert not files_with_credentials(scene) and (state_dir(agent) / "lock").exists()
     assert EXPOSED not in agent.log() and LEAVES_LEASES not in agent.log()
+    assert "revokes its leases when it stops" in agent.check().stdout
     scene.stop()
     assert not scene.model.leases and not scene.model.tokens
 
