@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "agent/keeper/keepers.h"
 #include "agent/render/render_config.h"
 #include "agent/state/records.h"
 #include "agent/state/state.h"
@@ -49,31 +50,67 @@ static bool is_another_configurations(const struct config *c, struct state *st)
         return json_object_size(files) > 0 && !origin_writes_one_of(c, files);
 }
 
-static bool has_block_for(const struct config *c, struct state *st, const char *key)
+static bool has_block_for(const struct config *c, const char *name, const char *saved_identity)
 {
-        for (size_t i = 0; i < c->secrets_len; i++) {
+        for (size_t i = 0; saved_identity && i < c->secrets_len; i++) {
                 cleanup_free char *identity = NULL;
-                cleanup_json json_t *saved = NULL;
 
-                if (strcmp(c->secrets[i].name, key) != 0)
+                if (strcmp(c->secrets[i].name, name) != 0)
                         continue;
-                if (state_load_secret(st, key, &saved) < 0 || !json_str(saved, "identity"))
-                        return false;
                 identity = spec_identity(&c->secrets[i].spec);
-                return strcmp(json_str(saved, "identity"), identity) == 0;
+                return strcmp(saved_identity, identity) == 0;
         }
         return false;
 }
 
-static void forget_other_secrets(const struct config *c, struct state *st)
+/* The name of a template's secret is its path, unless the request has arguments. */
+static bool has_template_for(const struct config *c, const char *name)
+{
+        const struct renders_config *templates = config_part(c, &render_part);
+        cleanup_free char *quoted = mem_printf("\"%s\"", name), *raw = mem_printf("`%s`", name);
+
+        for (size_t i = 0; strchr(name, '/') && i < templates->len; i++) {
+                const char *text = templates->items[i].text;
+
+                if (text && (strstr(text, quoted) || strstr(text, raw)))
+                        return true;
+        }
+        return false;
+}
+
+/* The clients of a proxy may still be using its leases. */
+static bool is_used(const struct config *c, const char *key, const json_t *saved)
+{
+        const char *name = json_str(saved, "name") ? json_str(saved, "name") : key;
+
+        if (strncmp(name, KEEPERS_PROXY_PREFIX, strlen(KEEPERS_PROXY_PREFIX)) == 0)
+                return c->proxies_len > 0;
+        return has_block_for(c, name, json_str(saved, "identity")) || has_template_for(c, name);
+}
+
+static bool has_lease(const json_t *saved)
+{
+        const char *id = json_str(json_object_get(saved, "current"), "id");
+
+        return (id && *id) || json_array_size(json_object_get(saved, "replaced")) > 0;
+}
+
+/* Return: whether a lease was forgotten. */
+static bool forget_other_secrets(const struct config *c, struct state *st)
 {
         cleanup_free char **keys = state_list_secrets(st);
+        bool has_forgotten_lease = false;
 
         for (size_t i = 0; keys[i]; i++) {
-                if (!has_block_for(c, st, keys[i]))
+                cleanup_json json_t *saved = NULL;
+
+                if (state_load_secret(st, keys[i], &saved) < 0 || !is_used(c, keys[i], saved)) {
+                        has_forgotten_lease = has_forgotten_lease || has_lease(saved);
                         (void)state_remove_secret(st, keys[i]);
+                }
                 mem_free(keys[i]);
         }
+        return has_forgotten_lease;
 }
 
 /* The login stays, because it may be this configuration's only one. The journal goes last, so an interrupted start repeats this. */
@@ -82,13 +119,13 @@ void origin_claim_state(const struct config *c, struct state *st)
         if (!c->state_dir)
                 return;
         if (is_another_configurations(c, st)) {
-                log_warn("%s was last used with other -config paths or variables, and for other files; those files and "
-                         "their leases are left alone. Give each configuration its own state_dir, and delete the files "
-                         "that are no longer needed",
+                log_warn("%s was last used with other -config paths or variables, and for other files; those files are "
+                         "left alone, and leases that this configuration does not use are left to expire. Give each "
+                         "configuration its own state_dir, and delete the files that are no longer needed",
                          c->state_dir);
-                state_mark_inherited(st);
-                forget_other_secrets(c, st);
-                state_remove_proxy(st);
+                state_mark_inherited(st, forget_other_secrets(c, st) ? INHERITED_WITH_LEASES : INHERITED);
+                if (c->proxies_len == 0)
+                        state_remove_proxy(st);
                 (void)state_dir_remove(c->state_dir, STATE_JOURNAL_FILE);
         }
         state_save_origin(st, c->origin);

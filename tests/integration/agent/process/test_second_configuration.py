@@ -59,6 +59,21 @@ def test_other_role_leaves_the_first_token_even_after_a_failed_start(scene):
     assert (set(scene.model.tokens), set(scene.model.leases)) == (tokens, leases)
 
 
+def test_revoking_stop_with_the_same_role_ends_only_its_own_lease(scene):
+    text = block("${env.APP}", "${env.APP}.json") + 'on_stop = "${env.STOP}"\n'
+    run_once(scene, text, APP="shop", STOP="keep")
+    leases = set(scene.model.leases)
+    run_once(scene, text, APP="blog", STOP="revoke")
+    assert set(scene.model.leases) == leases
+
+
+def test_release_directory_keeps_the_lease_of_its_template(scene):
+    text = 'template { destination = "@/${env.RELEASE}"  contents = "{{ (secret `database/creds/db`).LeaseID }}" }\n'
+    run_once(scene, text, RELEASE="r1")
+    run_once(scene, text, RELEASE="r2")
+    assert scene.agent.read("r1") == scene.agent.read("r2") != ""
+
+
 def test_variable_that_a_reload_introduced_counts_too(scene):
     text = block("${env.APP}", "${env.APP}.json")
     agent = scene.start(block("shop", "shop.json"), env={"APP": "shop"})
