@@ -53,6 +53,25 @@ def test_changed_password_rewrites_only_its_keystore(pki):
     assert saved_manifest(agent) == manifest, "the state would help to guess the password"
 
 
+def test_hook_of_a_password_from_vault_finds_the_new_keystore(pki):
+    agent, path = pki.agent, f"{pki.mount}-kv/password"
+    agent.stop()
+    pki.vault.write(f"sys/mounts/{pki.mount}-kv", {"type": "kv"})
+    pki.vault.write(path, {"p": "second"})
+    pki.configure(CERTIFICATE + f"""
+secret "password" {{
+  path = "{path}"
+  file "@/password" {{ format = "raw"  field = "p" }}
+  on_change {{ exec = ["/bin/sh", "-c", "cp -f @/store.p12 @/seen.p12; echo >>@/copies"] }}
+}}""")
+    pki.grant_printed_policy()
+    agent.start().wait_file("copies")
+    pki.vault.write(path, {"p": "third"})
+    assert agent.ask("POST", "rotate/password").status == 202
+    agent.wait_file("copies", 2)
+    assert opens(agent, "third", "seen.p12")
+
+
 def test_keystore_stays_while_its_password_file_is_not_utf8(pki):
     agent = pki.agent
     (agent.dir / "password").write_text("second\r\n", encoding="utf-16-le")
