@@ -22,6 +22,7 @@
 int pid_file_read(const char *path, unsigned how, struct pid_file *ret_file)
 {
         char text[64] = "";
+        const char *number;
         struct stat st;
         uint64_t pid;
         int fd = fs_open(path, O_RDONLY, how, &st), err;
@@ -32,9 +33,10 @@ int pid_file_read(const char *path, unsigned how, struct pid_file *ret_file)
         close(fd);
         if (err)
                 return err;
+        number = text + strspn(text, SPACES);
         if (text[strspn(text, SPACES "0")] == '\0')
                 return -ENODATA;
-        if (parse_u64(text, strcspn(text, SPACES), INT_MAX, &pid) < 0 || pid == 0)
+        if (parse_u64(number, strcspn(number, SPACES), INT_MAX, &pid) < 0 || pid == 0)
                 return -EBADMSG;
         *ret_file = (struct pid_file){
                 .pid = (pid_t)pid, .owner = st.st_uid, .written_usec = (uint64_t)st.st_mtime * USEC_PER_SEC};

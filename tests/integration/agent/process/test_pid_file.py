@@ -61,9 +61,10 @@ def test_file_with_other_content_is_left(agent):
     assert agent.read("pid") == "worker_processes 4;\n" and "is not a PID file" in agent.log()
 
 
-@pytest.mark.parametrize("case", ["empty", "zeroed", "process 1", "launcher", "reused number", "killed agent"])
+@pytest.mark.parametrize("case", ["empty", "zeroed", "process 1", "padded", "launcher", "reused number", "killed agent"])
 def test_stale_file_is_replaced(agent, server, case):
-    texts = {"empty": "", "zeroed": "\0" * 6, "process 1": "1\n", "launcher": f"{os.getpid()}\n", "reused number": f"{server.pid}\n"}
+    texts = {"empty": "", "zeroed": "\0" * 6, "process 1": "1\n", "padded": "     1\n",
+             "launcher": f"{os.getpid()}\n", "reused number": f"{server.pid}\n"}
     if case == "killed agent":
         agent.start().stop(signal.SIGKILL)
     else:
