@@ -177,7 +177,8 @@ def test_dry_run_of_the_demo_starts_nothing():
 
 def test_help_names_every_target():
     declared = re.findall(r"^\.PHONY:(.*)", run("make", "-pn", "help").stdout, re.M)
-    internal = {"binaries", "browser", "deps-demo", "fuzz-targets", "lint-flags", "sanitized-example", "static-bin", "test-programs"}
+    internal = {"binaries", "browser", "check-install-paths", "deps-demo", "fuzz-targets", "lint-flags", "sanitized-example",
+                "static-bin", "test-programs"}
     targets = set(" ".join(declared).split()) - internal
     assert "demo" in targets
     text = run("make", "--no-print-directory", "help").stdout

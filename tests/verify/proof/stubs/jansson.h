@@ -50,4 +50,6 @@ int json_equal(const json_t *a, const json_t *b);
 json_t *json_copy(json_t *value);
 void json_decref(json_t *value);
 
+typedef int (*json_dump_callback_t)(const char *buffer, size_t size, void *data);
+
 #endif
