@@ -63,6 +63,12 @@ static uint64_t due_usec(const struct exec_recheck *c, bool is_outdated)
         return due;
 }
 
+/* If the leases have survived a lookup, the check fails for another reason, and the process's other routes may well work. */
+static bool may_blame_lease(const struct exec_recheck *c)
+{
+        return !c->was_looked_up || exec_watch_has_lost_lease(c->context->watch);
+}
+
 void exec_recheck_run(struct exec_recheck *c, const struct exec_switch *plan, const struct exec_ports *active)
 {
         const char *check = c->context->options->overlap;
@@ -79,10 +85,17 @@ void exec_recheck_run(struct exec_recheck *c, const struct exec_switch *plan, co
                 c->process = process;
         }
         if (process) {
+                enum exec_outcome outcome;
+
                 if (has_seen_error)
                         exec_recovery_on_error(&c->recovery, now, backoff_random());
-                act_on(c, run_check(c, active, is_outdated, now), plan);
-                c->is_holding = exec_recovery_holds(&c->recovery, is_outdated, now);
+                outcome = run_check(c, active, is_outdated, now);
+                act_on(c, outcome, plan);
+                if (c->recovery.failures == 0)
+                        c->was_looked_up = false;
+                else if (outcome != EXEC_QUIET && !is_outdated)
+                        c->was_looked_up = true;
+                c->is_holding = exec_recovery_holds(&c->recovery, is_outdated && may_blame_lease(c), now);
                 c->due_usec = due_usec(c, is_outdated);
         }
         exec_relay_hold(c->relay, c->is_holding);

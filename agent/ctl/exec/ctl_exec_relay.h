@@ -108,6 +108,7 @@ struct exec_recheck {
         unsigned process; /* The one that is being watched; 0: none. */
         struct exec_recovery recovery;
         struct exec_probe probe;
+        bool was_looked_up; /* The present failures have caused a lookup of the serving process's leases. */
         bool is_holding;   /* New requests wait, so the successor must start without a delay. */
         uint64_t due_usec; /* when to call exec_recheck_run() again */
 };

@@ -67,6 +67,18 @@ def test_requests_wait_for_the_successor_after_revoke_and_rotate(service):
     service.wait_for_only(new)
 
 
+def test_rotation_holds_no_request_if_the_check_fails_with_a_valid_lease(service):
+    """A hold would skip the restart delay, and start a successor."""
+    user = service.settle(*OVERLAP)
+    (service.dir / "maintenance").touch()
+    assert service.get() == FAILED
+    wait_until("the report", service.reports)
+    (service.dir / "maintenance").unlink()
+    service.rotate()
+    wait_until("the next check", lambda: service.checks(0) > FIRST_CHECKS + 1)
+    assert (service.get(), len(service.starts())) == (user, 1)
+
+
 def test_restart_without_overlap_skips_its_delay_after_a_lost_lease(service):
     old = service.start("-restart-delay", "5m")
     service.revoke()
