@@ -152,7 +152,7 @@ def test_program_gets_only_an_address_that_vault_accepts(host, follow, scratch):
         server.sql("""CREATE DATABASE notes; CREATE TABLE notes.notes (id INT); CREATE USER vault IDENTIFIED BY 'on-both-servers';
             GRANT CREATE USER ON *.* TO vault; GRANT SELECT, INSERT ON notes.notes TO vault WITH GRANT OPTION""")
         follow(f"DB_PORT={server.port}\n" + code(task, "case"), assert_old_address)
-        host.sh(code(task, "leasekeeper rotate"))
+        host.sh(code("after a failover", "leasekeeper rotate"))
         assert host.get("dbinfo") == {**old, "port": str(server.port)} and accepts(server, host.get("db"))
     finally:
         server.stop()
