@@ -22,7 +22,7 @@ class EntryPoint:
 
 def exposes_service_port(config: dict[str, Any]) -> bool:
     ports = (port.partition("/") for port in config.get("ExposedPorts") or {})
-    return any(protocol in ("tcp", "") and int(number) < FIRST_EPHEMERAL_PORT for number, _, protocol in ports)
+    return any(protocol in ("tcp", "") and int(number.partition("-")[0]) < FIRST_EPHEMERAL_PORT for number, _, protocol in ports)
 
 
 def stop_signal(config: dict[str, Any]) -> str:

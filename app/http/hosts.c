@@ -52,7 +52,7 @@ bool hosts_allow(const struct hosts *h, const char *host, bool on_loopback)
 {
         char name[HOST_NAME_LEN];
 
-        if (!host) /* HTTP/1.0: no browser */
+        if (!host || (!*host && h->len == 0)) /* No browser omits the name, but a health check may. */
                 return true;
         if (!host_name_bare(host, name))
                 return false;

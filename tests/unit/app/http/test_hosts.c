@@ -129,9 +129,19 @@ static void an_origin_is_ours_where_it_names_the_host_that_was_called(void **sta
                         fail_msg("%s at %s", rows[i].origin, rows[i].host);
 }
 
+static void empty_host_is_served_by_default(void **state)
+{
+        struct hosts *h = hosts_new(NULL, 0, NULL);
+
+        (void)state;
+        assert_true(hosts_allow(h, "", false));
+        hosts_free(h);
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                cmocka_unit_test(empty_host_is_served_by_default),
                 cmocka_unit_test(on_loopback_only_our_own_names_are_taken),
                 cmocka_unit_test(by_default_only_own_names_and_addresses_are_served),
                 cmocka_unit_test(names_that_are_given_are_the_only_ones_elsewhere),
