@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-import oracle
 from cli import in_pipe
 from scene import forever, secret
 from servers import wait_until
@@ -44,7 +43,7 @@ def test_status_reports_requests_that_wait_for_the_rate_limit(scene):
     assert "rate_limit" not in status(scene)["vault"]
 
 
-@pytest.mark.skipif(oracle.SANITIZED, reason="the sanitizer keeps freed memory")
+@pytest.mark.no_sanitizer("it keeps freed memory")
 def test_large_value_takes_less_than_five_times_its_size(scene):
     def serve(value):
         data = {"data": {"value": value}, "metadata": {"version": 1, "created_time": "", "deletion_time": "", "destroyed": False}}

@@ -9,6 +9,7 @@ from servers import is_vault
 from test_vault_engines import s  # noqa: F401
 
 pytestmark = pytest.mark.vault
+ONLY_OPENBAO = [pytest.mark.openbao, pytest.mark.skipif(is_vault(), reason="only OpenBao has pagination_limit")]
 
 
 def rule(path, capability, constraint=""):
@@ -60,10 +61,8 @@ def list_names(setup, kind):
 
 
 @pytest.mark.parametrize("kind", ["kv-v2", "kv"])
-@pytest.mark.parametrize("limit", [0, 1, 2])
+@pytest.mark.parametrize("limit", [0, *(pytest.param(limit, marks=ONLY_OPENBAO) for limit in (1, 2))])
 def test_list_is_complete_despite_a_pagination_limit(s, kind, limit):  # noqa: F811
-    if limit and is_vault():
-        pytest.skip("only OpenBao has pagination_limit")
     s.start(rule(list_names(s, kind) + "/*", "list", f"pagination_limit = {limit}" if limit else ""))
     assert json.loads(s.expect("out")) == NAMES
     assert "[after" not in s.agent.log()
