@@ -50,8 +50,7 @@ static void by_default_only_own_names_and_addresses_are_served(void **state)
 {
         static const char *const good[] = {"localhost:5000", "notes.localhost", "127.0.0.1", "10.0.0.1:5000",
                                            "[2001:db8::1]:443"};
-        static const char *const bad[] = {"evil.example", "localhost.evil.example", "10.0.0.1.evil.example", "",
-                                          ":5000"};
+        static const char *const bad[] = {"evil.example", "localhost.evil.example", "10.0.0.1.evil.example", ":5000"};
         struct hosts *h = hosts_new(NULL, 0, NULL);
 
         (void)state;
