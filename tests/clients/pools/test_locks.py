@@ -1,6 +1,11 @@
 """Pool rule 9: a rotation does not release an advisory lock, and a released lock does not delay a rotation."""
 
+import contextlib
+
 import pytest
+
+from driver import DriverError
+from scenario import wait_until
 
 with_library = pytest.mark.only(condition=lambda driver, server: driver.is_library)
 on_postgresql = pytest.mark.only(condition=lambda driver, server: driver.is_library and server == "postgresql")
@@ -102,4 +107,29 @@ def test_lock_with_a_computed_name_survives_among_many_others(scenario):
     pool("query", "SELECT " + " + ".join(f"GET_LOCK('item{n}', 0) + RELEASE_LOCK('item{n}')" for n in range(100)))
     rotate_and_assert_the_lock_survives(scenario, pool, old)
     assert pool("query", f"SELECT RELEASE_LOCK({name})") == "1"
+    scenario.wait_until_retired()
+
+
+@with_library
+@pytest.mark.parametrize("cause", ["keep_limit", "operator"])
+def test_lock_is_given_up_with_an_error_when_its_version_cannot_be_kept(scenario, cause):
+    """The revocation leaves the session open, so only the pool can end it."""
+    drop = 'DROP ROLE IF EXISTS "{{name}}"' if scenario.is_postgresql else "DROP USER IF EXISTS '{{name}}'"
+    scenario.change_role(revocation_statements=[drop])
+    pool = scenario.start_agent(in_secret="keep_limit = 0" if cause == "keep_limit" else "").open(size=1)
+    old = pool.user()
+    leases = f"sys/leases/lookup/{scenario.path}"
+    (lease,) = scenario.vault.call("LIST", leases)["data"]["keys"]
+    assert pool("query", take(scenario)) == "1"
+    version = scenario.publish()
+    if cause == "operator":
+        scenario.wait_until_kept(version)
+        scenario.vault.write("sys/leases/revoke", {"lease_id": f"{scenario.path}/{lease}", "sync": True})
+        scenario.restart_agent()  # The agent then looks up the lease, and the pool repeats its request at once.
+
+    scenario.wait_for_release("the lock to be released", lambda: not is_held(scenario))
+    with contextlib.suppress(DriverError):  # A pool that knows the lock's holder gives it one error.
+        pool.user()
+    assert old not in [pool.user() for _ in range(3)]
+    wait_until("the error in the log", lambda: "the advisory lock is lost" in scenario.driver_log())
     scenario.wait_until_retired()
