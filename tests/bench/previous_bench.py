@@ -45,7 +45,7 @@ class MissingKeys(Templates):
 
     def block(self, name: str, path: str) -> str:
         loop = f"{{{{ $secret := . }}}}{{{{ range loop {MISSES} }}}}{{{{ toJSON $secret.Data.data.pasword }}}}{{{{ end }}}}"
-        return str(template_bench.template(f"{self.out}/{name}", path, loop))
+        return str(template_bench.template(f"{self.out}/{name}", path, loop)).replace("{", "{\n error_on_missing_key = false", 1)
 
     def run(self) -> dict[str, float]:
         super().run()
