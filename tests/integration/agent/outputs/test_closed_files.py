@@ -77,9 +77,9 @@ def can_read(uid, path):
     return subprocess.run(["test", "-r", path], user=uid, group=uid, extra_groups=[], cwd="/", check=False).returncode == 0
 
 
-def require(*command):
-    if subprocess.run(command, capture_output=True, check=False).returncode:
-        pytest.skip(f"needs {' '.join(command)}")
+def require_namespace(kind):
+    if subprocess.run(["unshare", f"--{kind}", "true"], capture_output=True, check=False).returncode:
+        pytest.skip(f"needs a {kind} namespace")
 
 
 def test_only_secrets_that_every_user_could_read_are_closed(site):
@@ -266,8 +266,8 @@ def test_file_that_can_only_be_overwritten_stays_open(site):
 @pytest.mark.root
 def test_file_stays_open_if_chown_fails_despite_the_capability(site):
     """In a user namespace, root has CAP_CHOWN, but cannot give a file to a group that is not mapped."""
+    require_namespace("user")
     site.agent.before = ["unshare", "--map-root-user"]
-    require(*site.agent.before, "true")
     site.make("conf", 0o755, owner=(0, APP))
     path = site.template("conf/out")
     site.agent.start()
@@ -278,7 +278,7 @@ def test_file_stays_open_if_chown_fails_despite_the_capability(site):
 
 @pytest.mark.root
 def test_mounted_file_stays_open(site):
-    require("unshare", "--mount", "true")
+    require_namespace("mount")
     shared = site.make("shared", 0o644, "old")
     site.agent.before = ["unshare", "--mount", "sh", "-c", f'mount --bind {shared} {site.make("out", 0o644, "")} && exec "$@"', "sh"]
     site.template("out")
@@ -290,7 +290,7 @@ def test_mounted_file_stays_open(site):
 @pytest.mark.parametrize(("marker", "expected"), [("", 0o644), ("run/systemd/system", 0o640), ("run/openrc", 0o640)])
 def test_overlay_root_is_a_container_unless_an_init_has_booted_it(site, marker, expected):
     """The agent runs on an empty overlay. Its own directory and its output's are volumes."""
-    require("unshare", "--mount", "true")
+    require_namespace("mount")
     if "overlay" not in Path("/proc/filesystems").read_text():
         pytest.skip("needs overlayfs")
     layers, agent = site.make("layers", 0o755), site.agent

@@ -97,6 +97,8 @@ def test_hook_may_signal_the_agent_through_its_own_pid_file(agent):
     ("outer /proc", f'{TRAP}; "$@" & {SERVE}', None),
 ])
 def test_process_1_gets_the_signal_only_for_a_server(agent, init, script, refusal):
+    if subprocess.run([*OWN_PIDS, "--mount-proc", "true"], capture_output=True, check=False).returncode:
+        pytest.skip("needs a mount namespace and a PID namespace")
     if init == "tini" and not shutil.which("tini"):
         pytest.skip("tini is not installed")
     (agent.dir / "systemd").symlink_to("/bin/sh")  # It gives the shell that name.
