@@ -64,7 +64,10 @@ def tmpfs_folders():
         for line in f:
             _, where, kind = line.split()[:3]
             kinds[where] = kind
-    return [d for d in ("/run", "/dev/shm") if kinds.get(d) == "tmpfs" and os.access(d, os.W_OK)]
+    # In a container, the agent treats a tmpfs on /run as a volume, and leaves the files there readable.
+    is_container = os.path.exists("/.dockerenv") or os.path.exists("/run/.containerenv")
+    candidates = ("/dev/shm", "/run") if is_container else ("/run", "/dev/shm")
+    return [d for d in candidates if kinds.get(d) == "tmpfs" and os.access(d, os.W_OK)]
 
 
 class Scratch:
