@@ -156,7 +156,7 @@ def test_panel_and_readyz_name_a_refused_user(stand, browser):
         for (session,) in stand.mariadb.sql(f"SELECT id FROM information_schema.processlist WHERE db = '{stand.names.database}'"):
             stand.mariadb.sql(f"KILL {session}")
         submit(browser, "milk")
-        wait_until("the refusal", lambda: "refuses" in " ".join(browser.text("#panel tbody tr:first-child .bad")), 20)
+        wait_until("the refusal", lambda: "refuses" in " ".join(browser.text("#panel tbody tr:first-child .bad")))
         assert "refuses" in browser.text("#in-use .bad")[0]
         reasons = app.ask("GET", "/readyz").json()["reasons"]
         assert "db: the database refuses these credentials" in reasons

@@ -29,14 +29,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         path = self.path.partition("?")[0]
-        if path == "/health":
-            with open("checks", "a") as checks:
-                print(os.getpid(), file=checks)
         if path == "/slow":
             Path("entered").touch()
         while (path == "/slow" and not Path("finish").exists()) or (path == "/health" and Path("stuck").exists()):
             time.sleep(0.02)
         works = path != "/bug" and not Path("maintenance").exists() and can_log_in()
+        if path == "/health":  # A check counts only now, when a test can no longer change its result.
+            with open("checks", "a") as checks:
+                print(os.getpid(), file=checks)
         body = os.environ.get("LISTEN_FDS" if path == "/activation" else "USERNAME", "") if works else "failed"
         self.send_response(200 if works else 500)
         self.send_header("Content-Length", str(len(body)))

@@ -30,8 +30,9 @@ def test_query_selects_secrets_and_omits_fields(scene):
     assert len(short["secrets"]) == 3
 
 
+@pytest.mark.real_time("the queue lasts for about 20 s")
 def test_status_reports_requests_that_wait_for_the_rate_limit(scene):
-    # The limit keeps this queue for about 20 s. Optional secrets do not delay the start.
+    # Optional secrets do not delay the start.
     scene.start(*(secret(f"db{i}", None, "required = false") for i in range(100)), vault=("rate_limit = 5",))
     limit = wait_until("the limit to be reached", lambda: status(scene)["vault"].get("rate_limit"))
     assert limit["per_second"] == 5
