@@ -90,6 +90,7 @@ class Version:
         self.was_wrong = False  # Its password has counted towards a lockout since the user's last successful login.
         self.paused_until, self.proven_until, self.refused_at = 0.0, 0.0, -math.inf
         self.next_keep, self.keep_connects = 0.0, 0  # The latter is Stream.connects at the last request to keep it.
+        self.kept_until = math.inf  # When the agent stops protecting its lease, although the pool asks it to.
 
     def __str__(self) -> str:
         return f"version {self.secret.version} of secret {self.secret.name}"
@@ -461,7 +462,10 @@ class Rotation:
 
     def keep(self, stream: Stream, version: Version) -> None:
         connects = stream.connects
-        if version.secret.grace_ms is None or version.next_keep == math.inf or self.keep_unsupported == connects:
+        if version.secret.grace_ms is None or version.next_keep == math.inf:
+            return
+        if self.keep_unsupported == connects:
+            version.kept_until = min(version.kept_until, time.monotonic() + version.secret.grace_ms / 1000)
             return
         if time.monotonic() < version.next_keep and version.keep_connects == connects:
             return
@@ -469,10 +473,12 @@ class Rotation:
         version.next_keep, version.keep_connects = time.monotonic() + (1.0 if error else KEEP_INTERVAL), connects
         if error and error.status == 409:
             log.warning("%s is still in use, but the agent will not keep it: %s", version, error)
-            version.next_keep = math.inf
+            version.next_keep, version.kept_until = math.inf, time.monotonic()
         elif error and error.status == 404:
             log.warning("%s is still in use, but the agent is too old to keep it beyond the grace period", version)
             self.keep_unsupported = connects
+        elif not error:
+            version.kept_until = math.inf
 
     def start_test(self, stream: Stream, version: Version) -> None:
         def run() -> None:

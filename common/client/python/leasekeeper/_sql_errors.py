@@ -57,6 +57,11 @@ def fails_only_statements(refusal: BaseException) -> bool:
     return _code(refusal) == "1820"
 
 
+def shows_dropped_user(error: BaseException) -> bool:
+    """Return whether a query for the session's own user or grants failed because that user no longer exists."""
+    return _code(error) in ("1141", "42704")
+
+
 def lacks_privilege(error: BaseException) -> bool:
     """Return whether a statement failed as it does in the open session of a dropped user."""
     return bool(re.fullmatch("1044|1045|1142|1143|1370|1820|28...|3F000|42501|42704|42883|42P01", _code(error)))

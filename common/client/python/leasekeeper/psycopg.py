@@ -15,9 +15,9 @@ from psycopg.rows import tuple_row
 from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed, pool as sync_module, pool_async as async_module
 
 from ._client import Client
-from ._locks import LOCK_WORD, Locks
+from ._locks import LOCK_WORD, POSTGRESQL_USER_TEST, LockingSession
 from ._protocol import Error
-from ._rotation import Credentials, Rotation, Session, awaitable, call_in_thread, call_on_loop, run_blocking, try_statement
+from ._rotation import Credentials, Rotation, awaitable, call_in_thread, call_on_loop, run_blocking, try_statement
 
 __all__ = ["manage"]
 
@@ -55,18 +55,14 @@ def _check_no_credentials(conninfo: str, kwargs: dict[str, Any]) -> None:
         raise Error("the pool logs in with a secret; remove the user and password from its conninfo and kwargs")
 
 
-class _Session(Session):
+class _Session(LockingSession):
     """The connection owns the session."""
 
     connection: weakref.ref[Any] | None = None
 
     def __init__(self, pool: weakref.ref[Any], loop: asyncio.AbstractEventLoop | None) -> None:
+        super().__init__()
         self.pool, self.loop = pool, loop
-        self.locks = Locks()
-
-    def needs_attention(self) -> bool:
-        """Return whether the connection must be closed or checked as soon as it is idle."""
-        return self.retired and not self.locks.is_settled()
 
 
 class PoolRotation(Rotation):
@@ -168,15 +164,24 @@ async def _result(value: Any) -> Any:
     return await value if asyncio.iscoroutine(value) else value
 
 
-async def _check_locks(connection: Any) -> None:
+async def _fetch(connection: Any, query: str) -> Any:
     kind: Any = psycopg.AsyncCursor if isinstance(connection, psycopg.AsyncConnection) else psycopg.Cursor
-    with connection._leasekeeper_session.locks.checking() as (query, row):
-        cursor = kind(connection, row_factory=tuple_row)
-        try:
-            await _result(cursor.execute(query, prepare=False))
-            row.extend(await _result(cursor.fetchone()))
-        finally:
-            await _result(connection.rollback())
+    cursor = kind(connection, row_factory=tuple_row)
+    try:
+        await _result(cursor.execute(query, prepare=False))
+        return await _result(cursor.fetchone())
+    finally:
+        await _result(connection.rollback())
+
+
+async def _check_locks(connection: Any) -> None:
+    """This is LockingSession.check() for both kinds of pool."""
+    session = connection._leasekeeper_session
+    with session.locks.checking() as (query, row):
+        row.extend(await _fetch(connection, query))
+    if session.retired and session.locks.may_be_held:
+        with session.checking_user():
+            await _fetch(connection, POSTGRESQL_USER_TEST)
 
 
 async def _return_connection(pool: Any, connection: Any, session: _Session) -> None:
@@ -184,6 +189,7 @@ async def _return_connection(pool: Any, connection: Any, session: _Session) -> N
         # The pool has yet to roll back an open transaction, so _close_idle() checks such a connection.
         if session.locks.on_return(session.retired) and connection.pgconn.transaction_status == TransactionStatus.IDLE:
             await _check_locks(connection)
+        session.give_up_overdue_locks()
         if session.retired and not session.locks.may_be_held:
             connection._expire_at = 0.0
     finally:
@@ -207,6 +213,7 @@ async def _close_idle(pool: Any) -> None:
     for connection in idle:
         if connection._leasekeeper_session.locks.may_be_held:
             await _check_locks(connection)
+            connection._leasekeeper_session.give_up_overdue_locks()
         if connection._leasekeeper_session.locks.may_be_held:
             await _result(pool._add_to_pool(connection))
         else:
