@@ -101,7 +101,7 @@ def test_a_lost_field_does_not_replace_the_good_file(programs):
     assert site.run("rotate", "dbinfo").returncode == 0
     unfinished = site.run("wait", "-timeout", "3s")
     assert site.good.read_text() == content
-    assert unfinished.returncode == 1 and '"key"' in unfinished.stderr
+    assert unfinished.returncode == 1 and ".key is missing" in unfinished.stderr
 
     site.set_status("202")
     assert site.run("rotate", "dbinfo").returncode == 0 and site.run("wait").returncode == 0
