@@ -110,6 +110,18 @@ def test_lock_with_a_computed_name_survives_among_many_others(scenario):
     scenario.wait_until_retired()
 
 
+@on_mysql
+def test_release_of_a_refused_lock_does_not_hide_one_that_is_held(scenario):
+    scenario.start_agent()
+    pool, other = scenario.open(size=1), scenario.open(size=1)
+    old = pool.user()
+    held, refused = (f"(SELECT CONCAT(DATABASE(), '.{name}'))" for name in ("job", "other"))
+    assert other("query", f"SELECT GET_LOCK({refused}, 0)") == "1"
+    assert [pool("query", f"SELECT {call}") for call in
+            (f"GET_LOCK({held}, 0)", f"GET_LOCK({refused}, 0)", f"RELEASE_LOCK({refused})")] == ["1", "0", "0"]
+    rotate_and_assert_the_lock_survives(scenario, pool, old)
+
+
 @with_library
 @pytest.mark.parametrize("cause", ["keep_limit", "operator"])
 def test_lock_is_given_up_with_an_error_when_its_version_cannot_be_kept(scenario, cause):

@@ -29,6 +29,10 @@ def entered(manager, wait):
         wait(manager.__aexit__(*sys.exc_info()))
 
 
+def first_value(row):
+    return row[0] if row else ""
+
+
 def url_credentials(settings):
     return f"{settings['url_user']}:{settings['url_password']}@" if "url_user" in settings else ""
 
@@ -85,7 +89,7 @@ class SqlAlchemy(Pool):
     def transaction(self):
         def execute(sql):
             result = wait(connection.exec_driver_sql(sql))
-            return result.scalar() if result.returns_rows else ""
+            return first_value(result.first()) if result.returns_rows else ""
 
         with contextlib.ExitStack() as stack:
             wait = on_shared_loop if self.is_async else lambda result: result
@@ -118,7 +122,7 @@ class Psycopg(Pool):
     def transaction(self):
         def execute(sql):
             cursor = self.wait(connection.execute(sql))
-            return self.wait(cursor.fetchone())[0] if cursor.description else ""
+            return first_value(self.wait(cursor.fetchone())) if cursor.description else ""
 
         with entered(self.pool.connection(), self.wait) if self.is_async else self.pool.connection() as connection:
             yield execute
@@ -158,7 +162,7 @@ class Django(Pool):
         def execute(sql):
             with connection.cursor() as cursor:
                 cursor.execute(sql)
-                return cursor.fetchone()[0] if cursor.description else ""
+                return first_value(cursor.fetchone()) if cursor.description else ""
 
         connection = self.connections[self.alias]
         connection.close_if_unusable_or_obsolete()  # The signals request_started and request_finished call this.
