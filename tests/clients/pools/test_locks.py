@@ -7,9 +7,15 @@ import pytest
 from driver import DriverError
 from scenario import wait_until
 
-with_library = pytest.mark.only(condition=lambda driver, server: driver.is_library)
-on_postgresql = pytest.mark.only(condition=lambda driver, server: driver.is_library and server == "postgresql")
-on_mysql = pytest.mark.only(condition=lambda driver, server: driver.is_library and server == "mysql")
+
+def can_hold_locks(driver):
+    """With NullPool, a lock ends with its transaction, whether or not the pool is managed."""
+    return driver.is_library and driver.name != "sqlalchemy-loops"
+
+
+with_library = pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver))
+on_postgresql = pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver) and server == "postgresql")
+on_mysql = pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver) and server == "mysql")
 
 
 def take(scenario):
