@@ -50,7 +50,7 @@ func (c *connection) note(query string) {
 func (c *connection) poolToSweep() *pgxpool.Pool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isIdle && (!c.locks.MayBeHeld() || c.locks.IsDue()) {
+	if c.isIdle && (!c.locks.KeepOpen(c.session) || c.locks.IsDue()) {
 		return c.pool
 	}
 	return nil
@@ -106,7 +106,7 @@ func (poolTracer) TraceRelease(pool *pgxpool.Pool, data pgxpool.TraceReleaseData
 			return string(results[0].Rows[0][0]), nil
 		})
 	}
-	if c.session.IsRetired() && !c.locks.MayBeHeld() {
+	if c.locks.ShouldClose(c.session) {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		data.Conn.Close(ctx)

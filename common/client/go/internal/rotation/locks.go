@@ -22,6 +22,10 @@ const (
 
 	postgreSQLTest = "(SELECT LEAST(COUNT(*), 1) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid())"
 
+	// These statements need no privilege, and fail in the session of a dropped user.
+	postgreSQLUserTest = "SELECT session_user"
+	mySQLUserTest      = "SHOW GRANTS"
+
 	// MySQL cannot list a session's locks, so each name is evaluated again. That is safe only for constants and these functions.
 	sqlConstant  = `'(?:[^'\\]|'')*'|"[^"\\]*"|\d+\b|\?`
 	sqlFunction  = `(?:concat|concat_ws|database|left|lower|md5|sha1|sha2)\(`
@@ -34,6 +38,12 @@ var (
 	postgreSQLCall = regexp.MustCompile(`(?i)pg_(?:try_)?advisory_lock`)
 	mySQLToken     = regexp.MustCompile(`(?is)` + sqlSkipped + `|\?|\b(get|release)_lock\s*\(`)
 	mySQLName      = regexp.MustCompile(`(?is)^\s*(` + sqlName + `)\s*[,)]`)
+
+	mySQLSkipped = regexp.MustCompile(`(?s)` + sqlSkipped)
+	parentheses  = regexp.MustCompile(`\([^()]*\)`)
+	// These match a statement without its strings, comments and parentheses.
+	selectsGetLock = regexp.MustCompile(`^\s*select\s+get_lock(?:\s+as\s+\w*)?\s*(?:\bfrom\b[^;]*)?[\s;]*$`)
+	hidesResults   = regexp.MustCompile(`\b(?:except|group|having|intersect|into|limit|offset|order)\b`)
 )
 
 // Locks tracks the advisory locks that one connection may hold. Closing the connection would release them without an error
@@ -44,6 +54,8 @@ type Locks struct {
 	checked   int             // The number of tests that the last check has left.
 	confirmed bool            // A check has succeeded since the connection was last used.
 	hasWarned bool
+
+	isUserDropped bool
 }
 
 // MentionsLock is a cheap test that nearly every statement fails.
@@ -58,16 +70,20 @@ func MentionsLock(query string) bool {
 }
 
 // Note records the locks that a statement asks for. If isPostgreSQL is false, the server may be of either kind.
-func (l *Locks) Note(query string, args []driver.NamedValue, isPostgreSQL bool) {
+//
+// The server cannot be asked about a lock whose name is unknown, so only the statement's rows show a refusal. Note reports whether
+// the caller should look for one.
+func (l *Locks) Note(query string, args []driver.NamedValue, isPostgreSQL bool) (needsResult bool) {
 	if !MentionsLock(query) {
-		return
+		return false
 	}
 	if postgreSQLCall.MatchString(query) && (isPostgreSQL || postgreSQLCall.MatchString(mySQLToken.ReplaceAllString(query, ""))) {
 		l.add(postgreSQLTest)
 	}
 	if isPostgreSQL {
-		return
+		return false
 	}
+	hadUnnamed := l.unnamed > 0
 	for _, at := range mySQLToken.FindAllStringSubmatchIndex(query, -1) {
 		if query[at[0]] == '?' && len(args) > 0 {
 			args = args[1:]
@@ -86,6 +102,25 @@ func (l *Locks) Note(query string, args []driver.NamedValue, isPostgreSQL bool) 
 			l.unnamed--
 		}
 	}
+	// Beside another such lock, a refused call stays counted, because the program may still call RELEASE_LOCK for it.
+	return !hadUnnamed && l.unnamed > 0 && returnsEachResult(query)
+}
+
+// returnsEachResult reports whether a statement has one GET_LOCK, and returns nothing but a row for each of its calls.
+func returnsEachResult(query string) bool {
+	text := strings.ToLower(mySQLSkipped.ReplaceAllString(query, " "))
+	if strings.Count(text, "get_lock") != 1 {
+		return false
+	}
+	for parentheses.MatchString(text) {
+		text = parentheses.ReplaceAllString(text, " ")
+	}
+	return selectsGetLock.MatchString(text) && !hidesResults.MatchString(text)
+}
+
+// NoteRefusal records that no row of a statement for which Note returned true has reported a success.
+func (l *Locks) NoteRefusal() {
+	l.unnamed = 0
 }
 
 // lockName returns the argument at the start of text, with literals for its placeholders.
@@ -122,14 +157,32 @@ func (l *Locks) add(test string) {
 	l.tests[test] = true
 }
 
-// MayBeHeld reports whether the connection must stay open.
-func (l *Locks) MayBeHeld() bool {
+func (l *Locks) mayBeHeld() bool {
 	return len(l.tests) > 0 || l.unnamed > 0
+}
+
+// KeepOpen reports whether the connection must stay open although it is retired. A lock does not protect a connection whose user
+// is gone or about to go: the revocation may leave the session open, and the pool would then hand it out forever.
+func (l *Locks) KeepOpen(session *Session) bool {
+	return l.mayBeHeld() && !l.isUserDropped && session.unkept.Err() == nil
+}
+
+// ShouldClose reports whether the caller must now close the connection, which is not in use. It logs the loss of a lock.
+func (l *Locks) ShouldClose(session *Session) bool {
+	if !session.IsRetired() || l.KeepOpen(session) {
+		return false
+	}
+	if l.mayBeHeld() {
+		session.rotator.stream.Log.Error("leasekeeper: closing a connection whose user is revoked or can no longer be kept; "+
+			"the advisory lock is lost, if the connection held one; release locks within the secret's keep_limit",
+			"version", session.version.id)
+	}
+	return true
 }
 
 // IsDue reports whether a check of the idle connection could show anything new.
 func (l *Locks) IsDue() bool {
-	return len(l.tests) > 0 && !l.confirmed
+	return l.mayBeHeld() && !l.confirmed
 }
 
 // OnReturn records that the connection has been used, and reports whether to check it now.
@@ -138,11 +191,29 @@ func (l *Locks) OnReturn(isRetired bool) bool {
 	return l.IsDue() && (isRetired || len(l.tests) >= l.checked+lockBatch)
 }
 
-// Check forgets the locks that the session no longer holds. The function run returns the only value of a query. If that fails,
-// the locks count as held until the next check.
-func (l *Locks) Check(session *Session, run func(ctx context.Context, query string) (string, error)) {
+// QueryValue returns the first value of a query.
+type QueryValue func(ctx context.Context, query string) (string, error)
+
+// Check forgets the locks that the session no longer holds. If its query fails, the locks count as held until the next check.
+func (l *Locks) Check(session *Session, run QueryValue) {
 	ctx, cancel := context.WithTimeout(context.Background(), lockCheckTimeout)
 	defer cancel()
+	l.confirmed = true
+	if len(l.tests) > 0 {
+		l.runTests(ctx, session, run)
+	}
+	// The agent learns of an operator's revocation only when it next renews the lease, and never for a secret without a lease.
+	if session.IsRetired() && l.KeepOpen(session) {
+		query := mySQLUserTest
+		if l.tests[postgreSQLTest] {
+			query = postgreSQLUserTest
+		}
+		_, err := run(ctx, query)
+		l.isUserDropped = saysUserIsDropped(err)
+	}
+}
+
+func (l *Locks) runTests(ctx context.Context, session *Session, run QueryValue) {
 	tests := slices.Collect(maps.Keys(l.tests))
 	digits, err := run(ctx, "SELECT CONCAT("+strings.Join(tests, ", ")+")")
 	if l.confirmed = err == nil && len(digits) == len(tests); l.confirmed {

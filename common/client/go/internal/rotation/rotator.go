@@ -46,6 +46,8 @@ type Session struct {
 	startedAt    time.Time
 	retired      context.Context
 	retire       context.CancelFunc
+	unkept       context.Context // Ends when the agent refuses to keep the version.
+	markUnkept   context.CancelFunc
 	isTest       bool
 	isSuspicious bool // The test was caused by an error that suggests a revocation.
 }
@@ -293,6 +295,11 @@ func (s *Session) IsRetired() bool {
 // OnRetire arranges for f to run in its own goroutine once the session is retired, which it may be already.
 func (s *Session) OnRetire(f func()) {
 	context.AfterFunc(s.retired, f)
+}
+
+// OnUnkept is like OnRetire, for the moment when the agent refuses to keep the session's version.
+func (s *Session) OnUnkept(f func()) {
+	context.AfterFunc(s.unkept, f)
 }
 
 // Close reports that the connection has closed.

@@ -50,6 +50,7 @@ type version struct {
 	rejectReason string // The reject that is to be sent.
 	acknowledged bool
 	keepAt       time.Time // Zero if the agent has refused to keep the version.
+	isUnkept     bool      // The agent has refused to keep the version, so its user is gone or will be soon.
 }
 
 // request is a request to the agent.
@@ -193,6 +194,10 @@ func (s *state) turnFreeAt(n int) time.Time {
 func (s *state) begin(now time.Time, v *version) *Session {
 	session := &Session{version: v, startedAt: now}
 	session.retired, session.retire = context.WithCancel(context.Background())
+	session.unkept, session.markUnkept = context.WithCancel(context.Background())
+	if v.isUnkept {
+		session.markUnkept()
+	}
 	s.sessions[session] = struct{}{}
 	s.hasTried = true
 	if !v.leased {
@@ -397,7 +402,12 @@ func (s *state) requestFailed(now time.Time, failed *request, err error) {
 		s.noKeep = true
 		s.log.Warn("leasekeeper: the agent is too old to keep a version; connections in use have only the grace period", "version", v.id)
 	case failed.action == "keep" && agent.Status(err) == http.StatusConflict:
-		v.keepAt = time.Time{}
+		v.keepAt, v.isUnkept = time.Time{}, true
+		for session := range s.sessions {
+			if session.version == v {
+				session.markUnkept()
+			}
+		}
 		s.log.Warn("leasekeeper: the agent cannot keep a version that is still in use", "version", v.id, "error", err)
 	case failed.action == "keep":
 		v.keepAt, s.retryAfter = now, now.Add(agent.RetryDelay)

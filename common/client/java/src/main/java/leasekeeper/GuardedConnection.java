@@ -11,6 +11,7 @@ import java.sql.Statement;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -30,6 +31,9 @@ final class GuardedConnection implements InvocationHandler {
     private boolean isEvicted;
     private Long nextCheck = System.nanoTime(); // Null if a check has succeeded since the connection was last used.
     private boolean hasWarned;
+    private LockResult awaited; // Null unless the last statement that mentions a lock may turn out to have been refused.
+    private boolean isUnkept;
+    private boolean isGivenUp; // The connection closes despite its locks.
 
     GuardedConnection(Connection connection, boolean isPostgresql) {
         this.connection = connection;
@@ -81,26 +85,50 @@ final class GuardedConnection implements InvocationHandler {
 
     private Object observe(Class<?> type, Object statement, String prepared) {
         Map<Integer, Object> parameters = new HashMap<>();
+        AtomicReference<LockResult> result = new AtomicReference<>(); // It belongs to the statement's last execution.
         return proxy(type, (proxy, method, args) -> {
             String name = method.getName();
             if (name.startsWith("set") && args.length > 1 && args[0] instanceof Integer position) {
                 parameters.put(position, name.equals("setNull") ? null : args[1]);
             } else if (name.startsWith("execute") && !name.endsWith("Batch") || name.equals("addBatch")) {
-                note(prepared != null ? prepared : sqlIn(args), parameters);
+                result.set(note(prepared != null ? prepared : sqlIn(args), parameters));
             }
-            return forward(proxy, statement, method, args);
+            Object value = forward(proxy, statement, method, args);
+            boolean isResult = result.get() != null && (name.equals("executeQuery") || name.equals("getResultSet"));
+            if (isResult && value instanceof ResultSet rows && ((Statement) statement).getMaxRows() == 0) {
+                return observe(rows, result.get());
+            }
+            return value;
         });
     }
 
-    private synchronized void note(String sql, Map<Integer, Object> parameters) {
-        if (sql == null || !Locks.areMentionedIn(sql)) {
-            return;
+    private ResultSet observe(ResultSet rows, LockResult result) {
+        return proxy(ResultSet.class, (proxy, method, args) -> {
+            Object value = forward(proxy, rows, method, args);
+            if (result.showsRefusal(rows, method.getName(), value)) {
+                noteRefusal(result);
+            }
+            return value;
+        });
+    }
+
+    private synchronized void noteRefusal(LockResult result) {
+        if (result == awaited) {
+            locks.noteRefusal();
         }
-        locks.note(sql, parameters);
-        if (isEvicted && locks.mayBeHeld()) {
+    }
+
+    /** Returns null unless the statement's rows may show that its lock was refused. */
+    private synchronized LockResult note(String sql, Map<Integer, Object> parameters) {
+        if (sql == null || !Locks.areMentionedIn(sql)) {
+            return null;
+        }
+        awaited = locks.note(sql, parameters) ? new LockResult() : null;
+        if (isEvicted && mustStayOpen()) {
             retired.cancelEviction();
             isEvicted = false;
         }
+        return awaited;
     }
 
     /** HikariCP has no hook for a connection's return, but calls clearWarnings() then, after it has rolled back. */
@@ -108,7 +136,7 @@ final class GuardedConnection implements InvocationHandler {
         boolean isDue;
         synchronized (this) {
             nextCheck = System.nanoTime();
-            isDue = locks.canBeChecked() && (retired != null || locks.havePiledUp());
+            isDue = locks.mayBeHeld() && (retired != null || locks.havePiledUp());
         }
         if (isDue && HikariSupport.isCalledFrom("pool.ProxyConnection", "close")) {
             check();
@@ -121,8 +149,20 @@ final class GuardedConnection implements InvocationHandler {
         evictUnlessLocked();
     }
 
+    /** The agent has refused to keep the connection's version, so a lock no longer postpones the eviction. */
+    synchronized void onUnkept() {
+        if (!isUnkept) {
+            isUnkept = true;
+            nextCheck = System.nanoTime();
+        }
+    }
+
+    private synchronized boolean mustStayOpen() {
+        return locks.mayBeHeld() && !isGivenUp;
+    }
+
     private synchronized void evictUnlessLocked() {
-        if (retired != null && !locks.mayBeHeld()) {
+        if (retired != null && !mustStayOpen()) {
             isEvicted = true;
             retired.evict();
         }
@@ -132,7 +172,7 @@ final class GuardedConnection implements InvocationHandler {
     void checkIfIdle() {
         PoolEntry entry;
         synchronized (this) {
-            if (retired == null || !locks.canBeChecked() || nextCheck == null || System.nanoTime() - nextCheck < 0) {
+            if (retired == null || !mustStayOpen() || nextCheck == null || System.nanoTime() - nextCheck < 0) {
                 return;
             }
             entry = retired;
@@ -141,13 +181,50 @@ final class GuardedConnection implements InvocationHandler {
         evictUnlessLocked();
     }
 
-    /** If the query fails, the locks count as held until the next check. */
+    /**
+     * A lock does not protect a connection whose user is gone or about to go: the revocation may leave the session open, and the
+     * pool would then keep handing it out.
+     */
     private void check() {
+        boolean isUserLost;
+        synchronized (this) {
+            nextCheck = null;
+            isUserLost = isUnkept;
+        }
+        if (locks.canBeChecked()) {
+            forgetReleasedLocks();
+        }
+        synchronized (this) {
+            if (retired == null || !mustStayOpen()) {
+                return;
+            }
+        }
+        if (isUserLost || isUserDropped()) {
+            LOG.error("closing a connection whose user is revoked or can no longer be kept; the advisory lock is lost, "
+                    + "if the connection held one; release locks within the secret's keep_limit");
+            synchronized (this) {
+                isGivenUp = true;
+            }
+            evictUnlessLocked();
+        }
+    }
+
+    /** The agent learns of an operator's revocation only when it next renews the lease, and never for a secret without a lease. */
+    private boolean isUserDropped() {
+        try {
+            queryValue(locks.userTest());
+            return false;
+        } catch (SQLException e) {
+            return SqlErrors.saysUserIsDropped(e);
+        }
+    }
+
+    /** If the query fails, the locks count as held until the next check. */
+    private void forgetReleasedLocks() {
         try {
             String digits = queryValue(locks.query());
             synchronized (this) {
                 locks.update(digits);
-                nextCheck = null;
             }
         } catch (SQLException e) {
             synchronized (this) {

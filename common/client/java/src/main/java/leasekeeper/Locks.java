@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.HexFormat;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.regex.Matcher;
@@ -29,6 +30,11 @@ final class Locks {
             "'(?:[^'\\\\]++|\\\\.)*+'|\"(?:[^\"\\\\]++|\\\\.)*+\"|`[^`]*+`|/\\*[^!].*?\\*/|(?:--\\s|#)[^\\n]*+";
     private static final Pattern MYSQL_TOKEN = Pattern.compile(
             SKIPPED + "|\\?|\\b(?<verb>get|release)_lock\\s*\\((?=\\s*(?<name>" + NAME + ")\\s*[,)]|)", FLAGS);
+    private static final Pattern MYSQL_SKIPPED = Pattern.compile(SKIPPED, FLAGS);
+    private static final Pattern PARENTHESES = Pattern.compile("\\([^()]*+\\)");
+    /** This matches a statement without its strings, comments and parentheses. The excluded clauses can hide the result of a call. */
+    private static final Pattern RETURNS_EACH_RESULT = Pattern.compile("\\s*select\\s+get_lock(?:\\s+as\\s+\\w*)?\\s*"
+            + "(?:\\bfrom\\b(?!.*\\b(?:except|group|having|intersect|into|limit|offset|order)\\b)[^;]*+)?[\\s;]*", FLAGS);
 
     private final boolean isPostgresql;
     /** SQL expressions that give 1 while a lock is held, and otherwise 0. */
@@ -51,14 +57,18 @@ final class Locks {
         return false;
     }
 
-    /** Records the locks that a statement asks for. The parameters are numbered from 1, as in JDBC. */
-    void note(String sql, Map<Integer, Object> parameters) {
+    /**
+     * Records the locks that a statement asks for. The parameters are numbered from 1, as in JDBC. The server cannot be asked about
+     * a lock whose name is unknown, so only the statement's rows show a refusal. Returns whether the caller should look for one.
+     */
+    boolean note(String sql, Map<Integer, Object> parameters) {
         if (isPostgresql) {
             if (POSTGRESQL_CALL.matcher(sql).find()) {
                 tests.add(POSTGRESQL_TEST);
             }
-            return;
+            return false;
         }
+        boolean hadUnnamed = unnamed > 0;
         int position = 1;
         for (Matcher token = MYSQL_TOKEN.matcher(sql); token.find();) {
             if (token.group().equals("?")) {
@@ -73,6 +83,25 @@ final class Locks {
                 }
             }
         }
+        // Beside another such lock, a refused call stays counted, because the program may still call RELEASE_LOCK for it.
+        return !hadUnnamed && unnamed > 0 && returnsEachResult(sql);
+    }
+
+    /** Returns whether a statement has one GET_LOCK, and returns nothing but a row for each of its calls. */
+    private static boolean returnsEachResult(String sql) {
+        String text = MYSQL_SKIPPED.matcher(sql).replaceAll(" ").toLowerCase(Locale.ROOT);
+        if (text.indexOf("get_lock") != text.lastIndexOf("get_lock")) {
+            return false;
+        }
+        while (PARENTHESES.matcher(text).find()) {
+            text = PARENTHESES.matcher(text).replaceAll(" ");
+        }
+        return RETURNS_EACH_RESULT.matcher(text).matches();
+    }
+
+    /** Records that no row of the last statement, for which {@link #note} returned true, has reported a success. */
+    void noteRefusal() {
+        unnamed = 0;
     }
 
     /** Returns a lock's name with literals for its placeholders, or null if a value is neither a string nor an integer. */
@@ -108,6 +137,11 @@ final class Locks {
     /** Returns a query whose only value is the argument of {@link #update}. */
     String query() {
         return "SELECT CONCAT(" + String.join(", ", tests) + ")";
+    }
+
+    /** Returns a statement that needs no privilege, and fails in the session of a dropped user. */
+    String userTest() {
+        return isPostgresql ? "SELECT session_user" : "SHOW GRANTS";
     }
 
     /** Forgets the locks that the connection no longer holds. */

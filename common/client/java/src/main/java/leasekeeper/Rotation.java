@@ -39,6 +39,7 @@ final class Rotation {
     private static final long POLL_MS = 50;
     private static final long TURN_MS = 1000;
     private static final long KEEP_MS = 15_000;
+    private static final long NEVER = Long.MAX_VALUE; // The time of the next keep request after the agent has refused one.
     private static final long TEST_TIMEOUT_MS = 30_000;
     private static final long MAX_UNCHECKED_POOLS = 10; // Each repeated eviction can close a whole pool of new connections.
 
@@ -281,7 +282,7 @@ final class Rotation {
         agentError = null;
         loggedErrors.clear();
         agentCanKeep = true;
-        nextKeep.values().removeIf(time -> time != Long.MAX_VALUE);
+        nextKeep.values().removeIf(time -> time != NEVER);
         signal();
     }
 
@@ -384,13 +385,16 @@ final class Rotation {
     /** With several hosts in its URL, Connector/J's isClosed() waits for the connection's running statement. */
     private void forgetClosedSessions() throws InterruptedException {
         List<Session> closed;
+        List<Session> unkept;
         synchronized (this) {
             wait(oldSessions().isEmpty() ? RETRY_MS : POLL_MS);
             // A statement on a new connection should not delay the acknowledgement, so those are checked only if they pile up.
             List<Session> old = oldSessions();
             boolean checksAll = old.isEmpty() || sessions.size() - old.size() > MAX_UNCHECKED_POOLS * pool.getMaximumPoolSize();
             closed = new ArrayList<>(checksAll ? sessions : old);
+            unkept = old.stream().filter(session -> nextKeep.getOrDefault(session.version, 0L) == NEVER).toList();
         }
+        unkept.stream().map(session -> session.guard).filter(Objects::nonNull).forEach(GuardedConnection::onUnkept);
         closed.stream().map(session -> session.guard).filter(Objects::nonNull).forEach(GuardedConnection::checkIfIdle);
         closed.removeIf(session -> !session.isClosed());
         synchronized (this) {
@@ -460,7 +464,7 @@ final class Rotation {
 
     private synchronized void recordKeep(Version version, Agent.Kept kept) {
         if (kept == Agent.Kept.REFUSED) {
-            nextKeep.put(version, Long.MAX_VALUE);
+            nextKeep.put(version, NEVER);
             LOG.warn("{}: the agent cannot keep {}, which the pool still uses: it is gone, or the secret's keep_limit has passed",
                     agent.secret(), version.credentials());
         } else if (kept == Agent.Kept.UNSUPPORTED) {

@@ -7,6 +7,9 @@ import java.util.regex.Pattern;
 
 /** Classifies the errors of PostgreSQL (by SQLSTATE) and of MySQL and MariaDB (by error code), and removes secrets from them. */
 final class SqlErrors {
+    private static final String POSTGRESQL_UNDEFINED_OBJECT = "42704";
+    private static final int MYSQL_NO_SUCH_GRANT = 1141;
+
     private static final Set<Integer> MYSQL_WRONG_PASSWORD = Set.of(1045, 1698);
     /**
      * No access to the database or from the host, an expired password, a locked account, or an unknown user. MySQL 8 pretends that
@@ -90,6 +93,11 @@ final class SqlErrors {
     /** Whether a statement failed as it does for a dropped user: access is denied, or a name is no longer visible. */
     static boolean mayMeanRevoked(SQLException e) {
         return PRIVILEGE_STATE.matcher(state(e)).matches() || MYSQL_PRIVILEGE.contains(e.getErrorCode());
+    }
+
+    /** Whether the statement of {@link Locks#userTest} has failed because the session's user no longer exists. */
+    static boolean saysUserIsDropped(SQLException e) {
+        return state(e).equals(POSTGRESQL_UNDEFINED_OBJECT) || e.getErrorCode() == MYSQL_NO_SUCH_GRANT;
     }
 
     /** Returns the exception itself unless it or a cause quotes the credentials, as servers do when they refuse a login. */

@@ -1,0 +1,45 @@
+"""Pool rule 9: a connection is not kept for a lock that was refused, or whose user has been dropped."""
+
+import contextlib
+
+import pytest
+
+from driver import DriverError
+from scenario import wait_until
+from test_locks import is_held, rotate_and_assert_the_lock_survives, take
+
+DRIVERS = ("go-", "hikari")
+
+
+@pytest.mark.only(condition=lambda driver, server: driver.name.startswith(DRIVERS))
+def test_lock_survives_a_failed_statement_but_not_the_drop_of_its_user(scenario):
+    pool = scenario.start_agent().open(size=1)
+    old = pool.user()
+    assert pool("query", take(scenario)) == "1"
+    rotate_and_assert_the_lock_survives(scenario, pool, old)
+    with pytest.raises(DriverError):
+        pool("query", "SELECT * FROM " + ("pg_authid" if scenario.is_postgresql else "mysql.user"))
+    assert pool.user() == old and is_held(scenario)
+
+    scenario.sql(f"DROP USER {old}")  # The session stays open, and the lease stays valid.
+    with contextlib.suppress(DriverError):
+        pool.user()
+    assert old not in [pool.user() for _ in range(3)]
+    wait_until("the lock to be released", lambda: not is_held(scenario))
+    assert scenario.driver_log().count("the advisory lock is lost") == 1
+    scenario.wait_until_retired()
+
+
+@pytest.mark.only(condition=lambda driver, server: driver.name.startswith(DRIVERS) and server == "mysql")
+def test_lock_with_a_computed_name_counts_only_if_a_row_reports_success(scenario):
+    scenario.start_agent()
+    holder, loser = scenario.open(size=1), scenario.open(size=1)
+    old = holder.user()
+    call = "SELECT GET_LOCK(CONCAT(DATABASE(), '.', id), 0) FROM (SELECT 'other' AS id UNION ALL SELECT 'job') jobs"
+    assert loser("query", "SELECT GET_LOCK(CONCAT(DATABASE(), '.other'), 0)") == "1"
+    assert holder("query", call) == "0"  # Only the second row, which the program does not look at, reports a success.
+    assert loser("query", f"{call} WHERE id = 'job'") == "0"
+    assert loser("query", f"{call} WHERE id = 'none'") == ""
+    assert loser("query", "SELECT RELEASE_LOCK(CONCAT(DATABASE(), '.other'))") == "1"
+    rotate_and_assert_the_lock_survives(scenario, holder, old)
+    wait_until("the pool without a lock to switch", lambda: loser.user() != old)
