@@ -33,6 +33,16 @@ def test_copy_of_a_pool_refuses_to_start_until_it_is_detached(pool, java):
         assert java("query", "SELECT session_user") == managed
 
 
+def test_pool_that_wraps_a_managed_one_works_and_gets_each_new_user(pool, java):
+    java.manage(pool)
+    for _ in "before the managed pool has started", "afterwards":
+        (user,) = pool.users()
+        java("wrap", "main", name="outer")
+        assert java("query", "SELECT session_user", name="outer") == user
+        java("close", name="outer")
+        pool.rotate()
+
+
 @pytest.mark.parametrize("pool", ["mysql"], indirect=True)
 def test_thread_keeps_its_lock_while_the_other_connections_are_replaced(pool, java):
     (old,) = pool.users()

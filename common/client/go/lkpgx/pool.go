@@ -21,6 +21,9 @@ import (
 var errCopy = errors.New("leasekeeper: this configuration is a copy of a managed pool's, and would log in with that pool's secret; " +
 	"copy the configuration that was passed to lkpgx, or parse a new one")
 
+// loginKey is the context key of the *pgx.ConnConfig that a managed pool is about to give its own credentials.
+type loginKey struct{}
+
 // Pool is a [pgxpool.Pool] that logs in with the username and password of a secret, and replaces its connections when the
 // secret rotates. The embedded pool can be passed to other code, but call Close on this one.
 type Pool struct {
@@ -49,13 +52,13 @@ func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string,
 	if err := rotation.CheckDSN(config.ConnString()); err != nil {
 		return nil, err
 	}
-	if isManaged(config.ConnConfig.Tracer) {
-		return nil, errCopy
-	}
 	config = config.Copy()
-	template, beforeConnect := config.ConnConfig, config.BeforeConnect
-	if beforeConnect == nil {
-		beforeConnect = func(context.Context, *pgx.ConnConfig) error { return nil }
+	template, givenHook := config.ConnConfig, config.BeforeConnect
+	beforeConnect := func(ctx context.Context, connConfig *pgx.ConnConfig) error {
+		if givenHook == nil {
+			return nil
+		}
+		return givenHook(context.WithValue(ctx, loginKey{}, connConfig), connConfig)
 	}
 	rotator, err := rotation.Start(ctx, agent.Client(*client), name, true, func(ctx context.Context, user, password string) error {
 		connConfig := template.Copy()
@@ -72,12 +75,18 @@ func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string,
 	created := make(chan struct{})
 	defer close(created)
 	// The pool takes its own tracer from this configuration. Its connections get the application's instead.
-	tracer := addTracer(template.Tracer, poolTracer{})
+	tracer := template.Tracer
+	if !isManaged(tracer) {
+		tracer = addTracer(tracer, poolTracer{})
+	}
 	config.ConnConfig = template.Copy()
 	config.ConnConfig.Tracer = tracer
 	config.BeforeConnect = func(ctx context.Context, connConfig *pgx.ConnConfig) error {
 		<-created // With MinConns, the first logins begin before NewWithConfig has returned.
-		// A pool that is made from this pool's Config inherits this hook, which would silently replace its own credentials.
+		// A pool that is made from this pool's Config inherits this hook, which must not replace that pool's own credentials.
+		if ctx.Value(loginKey{}) == connConfig {
+			return beforeConnect(ctx, connConfig)
+		}
 		if connConfig.User != template.User || connConfig.Password != template.Password {
 			return errCopy
 		}

@@ -261,21 +261,46 @@ func TestMySQLCancelledTransactionIsHandledAsByTheBareDriver(t *testing.T) {
 func TestCopyOfAPgxPoolCannotIgnoreItsOwnUser(t *testing.T) {
 	pool := must(lkpgx.New(ctx, client, "db", url))
 	defer pool.Close()
-	_, err := lkpgx.NewWithConfig(ctx, client, "punctuation", pool.Config())
 	config := pool.Config()
 	config.ConnConfig.User = database + "_static"
 	copied := must(pgxpool.NewWithConfig(ctx, config))
 	defer copied.Close()
-	for _, err := range []error{err, copied.Ping(ctx)} {
-		if err == nil || !strings.Contains(err.Error(), "copy of a managed pool") {
-			t.Errorf("got %v", err)
-		}
+	if err := copied.Ping(ctx); err == nil || !strings.Contains(err.Error(), "copy of a managed pool") {
+		t.Errorf("got %v", err)
 	}
 	unchanged := must(pgxpool.NewWithConfig(ctx, pool.Config()))
 	defer unchanged.Close()
 	check(unchanged.Ping(ctx))
 	rotate(t, "db")
 	waitForRevocation(t)
+}
+
+func TestManagedCopyOfAPgxPoolFollowsItsOwnSecret(t *testing.T) {
+	var hookCalls atomic.Int32
+	config := must(pgxpool.ParseConfig(url))
+	config.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
+		hookCalls.Add(1)
+		return nil
+	}
+	original := must(lkpgx.NewWithConfig(ctx, client, "db", config))
+	defer original.Close()
+	same := must(lkpgx.NewWithConfig(ctx, client, "db", original.Config()))
+	defer same.Close()
+	other := must(lkpgx.NewWithConfig(ctx, client, "punctuation", same.Config()))
+	defer other.Close()
+	userOf := func(pool *lkpgx.Pool) (user string) {
+		check(pool.QueryRow(ctx, "SELECT session_user").Scan(&user))
+		return user
+	}
+	if user := userOf(other); user != database+"_static" || hookCalls.Load() == 0 {
+		t.Errorf("got the user %s after %d calls of the hook", user, hookCalls.Load())
+	}
+	old := userOf(same)
+	rotate(t, "db")
+	waitForRevocation(t)
+	if userOf(same) == old {
+		t.Error("the copy still has the old user")
+	}
 }
 
 func TestPgxPoolKeepsALockFromABatch(t *testing.T) {

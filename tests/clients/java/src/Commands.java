@@ -64,6 +64,12 @@ public final class Commands {
             case "set-hook" -> pool.setExceptionOverrideClassName(args[0]);
             case "plain" -> pools.put(name, new HikariDataSource(config(args, 0)));
             case "copy" -> pools.put(name, copy(pools.get(args[0]), args));
+            case "wrap" -> {
+                HikariDataSource outer = new HikariDataSource();
+                outer.setDataSource(pools.get(args[0]));
+                outer.setMaximumPoolSize(1);
+                pools.put(name, outer);
+            }
             case "query-with" -> {
                 try (Connection connection = pool.getConnection();
                         PreparedStatement statement = connection.prepareStatement(args[0])) {

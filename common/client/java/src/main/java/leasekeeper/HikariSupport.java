@@ -1,6 +1,7 @@
 package leasekeeper;
 
 import com.zaxxer.hikari.HikariConfig;
+import com.zaxxer.hikari.HikariDataSource;
 import com.zaxxer.hikari.HikariPoolMXBean;
 import com.zaxxer.hikari.SQLExceptionOverride;
 import java.lang.reflect.Field;
@@ -60,8 +61,18 @@ final class HikariSupport {
 
     /** Returns whether a method of HikariCP is on the calling thread's stack. */
     static boolean isCalledFrom(String className, String methodName) {
-        return StackWalker.getInstance().walk(frames -> frames.anyMatch(
-                frame -> frame.getClassName().equals(PACKAGE + className) && frame.getMethodName().equals(methodName)));
+        return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame -> isIn(frame, className, methodName)));
+    }
+
+    /** Returns whether the caller is a starting pool. A pool that wraps another one calls through that pool's HikariDataSource. */
+    static boolean isCalledByStartingPool() {
+        return StackWalker.getInstance().walk(frames -> frames
+                .takeWhile(frame -> !frame.getClassName().equals(HikariDataSource.class.getName()))
+                .anyMatch(frame -> isIn(frame, "pool.HikariPool", "<init>")));
+    }
+
+    private static boolean isIn(StackWalker.StackFrame frame, String className, String methodName) {
+        return frame.getClassName().equals(PACKAGE + className) && frame.getMethodName().equals(methodName);
     }
 
     static Class<?> load(String name) throws ClassNotFoundException {
