@@ -44,7 +44,7 @@ public final class Program040 {
         for (Scanner input = new Scanner(System.in); input.hasNextLine(); input.nextLine()) {
             for (HikariDataSource pool : pools) {
                 try (Connection connection = pool.getConnection()) {
-                    ResultSet rows = ((PgConnection) connection.unwrap(Connection.class)).execSQLQuery("SELECT session_user");
+                    ResultSet rows = connection.unwrap(PgConnection.class).execSQLQuery("SELECT session_user");
                     rows.next();
                     System.out.print(rows.getString(1) + " ");
                 }
