@@ -1428,8 +1428,6 @@ static void job_whose_lease_was_lost_exits_with_75(void **state)
         store_lose(w->store, store_find(w->store, "db"), LOSS_ENDED, "the lease has ended");
         wait_for_note(w, &r, "waiting for the next version");
         rotate_db(w);
-        (void)wait_for_timer(w);
-        command_clock->now_usec += 2 * USEC_PER_SEC;
         finish(w, &r);
         assert_int_equal(r.code, 75);
         assert_string_equal(buf_text(&r.text[0]), "user u1\nbye\n");
