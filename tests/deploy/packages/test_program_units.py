@@ -26,7 +26,8 @@ def services():
     return {"notify": f"Type=notify\nExecStart={EXEC} -- /opt/program %N",
             "worker": f"ExecStart={EXEC} -on-change restart -- /opt/program %N",
             "server": f"ExecStart={EXEC} -- /opt/program %N {free_port()}",
-            "sandbox": f"ProcSubset=pid\nProtectProc=invisible\nExecStart={EXEC} -- /opt/program %N {free_port()}"}
+            # The container lacks CAP_NET_ADMIN, without which ProcSubset=pid can hide the ports. test_exec_jobs.py covers that option.
+            "sandbox": f"ProtectProc=invisible\nExecStart={EXEC} -- /opt/program %N {free_port()}"}
 
 
 def test_rotation_restarts_services_and_lets_jobs_finish(own_box, debs):
