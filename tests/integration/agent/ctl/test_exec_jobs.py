@@ -163,6 +163,22 @@ def test_process_that_cannot_be_inspected_owns_only_new_ports(site, has_port):
         process.popen.kill()
 
 
+@pytest.mark.root
+def test_port_is_found_under_proc_subset_pid(site):
+    sandbox = ["unshare", "--mount", "sh", "-c", 'mount -t proc -o subset=pid proc /proc && exec "$@"', "sh"]
+    if subprocess.call([*sandbox, "test", "-e", "/proc/self/net/tcp"]) != 0:
+        pytest.skip("subset=pid is unavailable here, or hides the ports")
+    site.start(site.api())
+    words = command(site.agent.socket, "exec", *KEY, "--", sys.executable, "-c", LISTENER, str(site.agent.dir), str(free_port()))
+    process = Process("exec", [*sandbox, *words], site.agent.dir / "exec.log", base_env())
+    try:
+        process.wait_for("the program to start", site.seen)
+        change_key(site)
+        assert site.wait_for_starts(2) == ["first", "second"]
+    finally:
+        process.stop()
+
+
 def test_dump_through_a_pipe_is_written_once(pg_pool):
     """pg_dump blocks on the pipe until the rotation is over."""
     (old,) = pg_pool.start_agent(grace="1m").users()
