@@ -129,15 +129,18 @@ static void ask_client(const struct secret *text, struct said *ret)
 
 /* --- systemd and docker, as their sources have it --- */
 
-/* The state DOUBLE_QUOTE_VALUE of systemd's env-file.c. */
+/* The states SINGLE_QUOTE_VALUE and DOUBLE_QUOTE_VALUE of systemd's env-file.c. */
 static void read_as_systemd(const char *text, size_t len, struct said *ret)
 {
         const char *end = text + len;
+        char quote;
 
         ret->len = 0;
-        must(len > 4 && memcmp(text, "V=\"", 3) == 0);
-        for (text += 3; text < end && *text != '"'; text++) {
-                if (*text == '\\' && strchr("\"\\`$", text[1]))
+        must(len > 4 && memcmp(text, "V=", 2) == 0);
+        quote = text[2];
+        must(quote == '"' || quote == '\'');
+        for (text += 3; text < end && *text != quote; text++) {
+                if (quote == '"' && *text == '\\' && strchr("\"\\`$", text[1]))
                         text++;
                 ret->bytes[ret->len++] = *text;
         }
