@@ -1,10 +1,10 @@
-/* agent/keeper/source_write.c: what a POST with parameters gives: a certificate, a one-time password, a data key, a version of KV. */
+/* agent/fetch/source_write.c: what a POST with parameters gives: a certificate, a one-time password, a data key, a version of KV. */
 #include <errno.h>
 #include <string.h>
 
+#include "agent/fetch/mounts.h"
+#include "agent/fetch/source.h"
 #include "agent/pki/certificate_ssh.h"
-#include "agent/keeper/mounts.h"
-#include "agent/keeper/source.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/secret.h"

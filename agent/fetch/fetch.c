@@ -1,5 +1,5 @@
-/* agent/keeper/fetch.c: builds the request for a secret, and interprets the response (LEASES.md, rules 4, 11 and 12). */
-#include "agent/keeper/fetch.h"
+/* agent/fetch/fetch.c: builds the request for a secret, and interprets the response (LEASES.md, rules 4, 11 and 12). */
+#include "agent/fetch/fetch.h"
 
 #include <errno.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "agent/config/config.h"
 #include "agent/config/config_namespace.h"
 #include "agent/config/config_secret.h"
-#include "agent/keeper/list_scan.h"
+#include "agent/fetch/list_scan.h"
 #include "agent/login/entrance.h"
 #include "agent/login/ownership.h"
 #include "agent/pki/ca_bundle.h"

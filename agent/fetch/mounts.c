@@ -1,5 +1,5 @@
-/* agent/keeper/mounts.c: what is mounted at Vault where, as far as it was asked. */
-#include "agent/keeper/mounts.h"
+/* agent/fetch/mounts.c: what is mounted at Vault where, as far as it was asked. */
+#include "agent/fetch/mounts.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
-/* agent/keeper/source_issue.c: a certificate of PKI/issue/ROLE: its key comes with it. */
-#include "agent/keeper/pki_content.h"
-#include "agent/keeper/source.h"
+/* agent/fetch/source_issue.c: a certificate of PKI/issue/ROLE: its key comes with it. */
+#include "agent/fetch/pki_content.h"
+#include "agent/fetch/source.h"
 
 static bool takes(const struct spec *spec)
 {

@@ -1,7 +1,7 @@
-/* agent/keeper/source_sign.c: a certificate of PKI/sign/ROLE: its key is made here and never leaves. */
+/* agent/fetch/source_sign.c: a certificate of PKI/sign/ROLE: its key is made here and never leaves. */
+#include "agent/fetch/pki_content.h"
+#include "agent/fetch/source.h"
 #include "agent/pki/keypair.h"
-#include "agent/keeper/pki_content.h"
-#include "agent/keeper/source.h"
 #include "common/mem.h"
 
 static bool takes(const struct spec *spec)

@@ -1,8 +1,8 @@
-/* agent/keeper/source_read.c: what a GET gives: a database login with its lease, KV, a static role's credential. */
+/* agent/fetch/source_read.c: what a GET gives: a database login with its lease, KV, a static role's credential. */
 #include <errno.h>
 
-#include "agent/keeper/mounts.h"
-#include "agent/keeper/source.h"
+#include "agent/fetch/mounts.h"
+#include "agent/fetch/source.h"
 #include "common/json/json_text.h"
 #include "common/mem.h"
 #include "common/secret.h"

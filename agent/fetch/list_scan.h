@@ -1,4 +1,4 @@
-/* agent/keeper/list_scan.h: collects the names of a list that Vault sends in several pages. */
+/* agent/fetch/list_scan.h: collects the names of a list that Vault sends in several pages. */
 #ifndef AGENT_LIST_SCAN_H
 #define AGENT_LIST_SCAN_H
 

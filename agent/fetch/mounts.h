@@ -1,4 +1,4 @@
-/* agent/keeper/mounts.h: what is mounted at Vault where, as far as it was asked (sys/internal/ui/mounts). */
+/* agent/fetch/mounts.h: what is mounted at Vault where, as far as it was asked (sys/internal/ui/mounts). */
 #ifndef AGENT_MOUNTS_H
 #define AGENT_MOUNTS_H
 

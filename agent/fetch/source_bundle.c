@@ -1,7 +1,7 @@
-/* agent/keeper/source_bundle.c: a trust bundle, {"ca_cert": PEM}, of all valid issuers of a PKI mount. It takes several requests. */
+/* agent/fetch/source_bundle.c: a trust bundle, {"ca_cert": PEM}, of all valid issuers of a PKI mount. It takes several requests. */
 #include <string.h>
 
-#include "agent/keeper/source.h"
+#include "agent/fetch/source.h"
 #include "agent/pki/ca_bundle.h"
 #include "common/buf.h"
 #include "common/clock.h"

@@ -1,10 +1,10 @@
-/* agent/keeper/source.c: the table of sources. */
-#include "agent/keeper/source.h"
+/* agent/fetch/source.c: the table of sources. */
+#include "agent/fetch/source.h"
 
 #include <errno.h>
 #include <string.h>
 
-#include "agent/keeper/mounts.h"
+#include "agent/fetch/mounts.h"
 #include "common/clock.h"
 #include "common/mem.h"
 

@@ -1,5 +1,5 @@
-/* agent/keeper/list_scan.c: the names of a list's pages, in Vault's order and without repetitions. */
-#include "agent/keeper/list_scan.h"
+/* agent/fetch/list_scan.c: the names of a list's pages, in Vault's order and without repetitions. */
+#include "agent/fetch/list_scan.h"
 
 #include <errno.h>
 #include <string.h>

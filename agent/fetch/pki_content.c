@@ -1,5 +1,5 @@
-/* agent/keeper/pki_content.c: key, chain and certificate of one answer, checked as one (rule 12). */
-#include "agent/keeper/pki_content.h"
+/* agent/fetch/pki_content.c: key, chain and certificate of one answer, checked as one (rule 12). */
+#include "agent/fetch/pki_content.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,12 +1,12 @@
 /*
- * agent/keeper/fetch.h: how one secret is requested from Vault: the mount lookup, the private key, the request, and what its
+ * agent/fetch/fetch.h: how one secret is requested from Vault: the mount lookup, the private key, the request, and what its
  * response means. The keeper decides when, sends the requests, and applies the results.
  */
 #ifndef AGENT_FETCH_H
 #define AGENT_FETCH_H
 
-#include "agent/keeper/mounts.h"
-#include "agent/keeper/source.h"
+#include "agent/fetch/mounts.h"
+#include "agent/fetch/source.h"
 #include "agent/vault/write_rule.h"
 
 /* A folder still lists a deleted secret of KV version 2, so one deletion stops a template that reads each entry. */

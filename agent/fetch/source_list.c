@@ -1,7 +1,7 @@
-/* agent/keeper/source_list.c: the names below a path: {"keys":[...]}, none where there is nothing. */
-#include "agent/keeper/list_scan.h"
-#include "agent/keeper/mounts.h"
-#include "agent/keeper/source.h"
+/* agent/fetch/source_list.c: the names below a path: {"keys":[...]}, none where there is nothing. */
+#include "agent/fetch/list_scan.h"
+#include "agent/fetch/mounts.h"
+#include "agent/fetch/source.h"
 #include "common/mem.h"
 #include "common/secret.h"
 

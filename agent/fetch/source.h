@@ -1,5 +1,5 @@
 /*
- * agent/keeper/source.h: the ways in which a secret comes from Vault, one file each: what is asked, and what the answer is. A new one is
+ * agent/fetch/source.h: the ways in which a secret comes from Vault, one file each: what is asked, and what the answer is. A new one is
  * a file source_NAME.c and a line in source.c.
  */
 #ifndef AGENT_SOURCE_H
