@@ -24,7 +24,7 @@ wait $! || status=$?
 
 if [ -d /leasekeeper/build/test-logs ]; then
         cd /leasekeeper
-        tests/lib/explain-logs.sh build/test-logs
+        tests/lib/runner/explain-logs.sh build/test-logs
         [ $status -eq 0 ] || cat <<END
 
 The run failed. To keep all logs, repeat it with "--name leasekeeper-test" in place of --rm, and then run:

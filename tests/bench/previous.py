@@ -1,4 +1,4 @@
-"""The previous release of tests/lib/releases.py, built for the comparisons with this checkout."""
+"""The previous release of tests/lib/install/releases.py, built for the comparisons with this checkout."""
 
 import os
 import shutil

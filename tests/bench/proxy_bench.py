@@ -17,7 +17,7 @@ import report
 import rounds
 from agent_bench import POLICY, Candidate, Ground, Job, say
 from daemons import UnixConnection, ask
-from fakes import proxy as relays
+import proxy as relays
 from programs import is_vault, reference_agent
 from servers import Failed, Process, free_port
 

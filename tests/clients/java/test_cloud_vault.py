@@ -42,7 +42,7 @@ def hashicorp_vault(scratch):
             if not programs.is_vault():
                 patch.setenv("VAULT", "vault")
                 programs.vault_version.cache_clear()
-                subprocess.run([TOP / "tests/lib/deps.sh", "demo"], check=True)
+                subprocess.run([TOP / "tests/lib/install/deps.sh", "demo"], check=True)
             server = servers.OpenBao(scratch, "hashicorp")
             server.start()
     finally:

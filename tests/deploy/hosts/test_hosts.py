@@ -18,12 +18,12 @@ from suites import COUNTS, FAILURE, SKIP, read_skip_patterns
 
 HERE = Path(__file__).parent
 DEMO = "demo DEMO_SECONDS=20"
-# What the python3-* packages of tests/lib/deps.sh supply. pytest and SQLAlchemy are the releases of Ubuntu 24.04.
+# What the python3-* packages of tests/lib/install/deps.sh supply. pytest and SQLAlchemy are the releases of Ubuntu 24.04.
 PYTHON = ["python=3.12", "pytest=7.4", "pytest-xdist", "pytest-timeout", "sqlalchemy=1.4", "pymysql", "mysqlclient", "botocore",
           "cryptography"]
 # Only the library and its headers leave the prefix, so that OpenSSL remains the system's.
 IMITATE_UBUNTU = """
-tests/lib/deps.sh test packages
+tests/lib/install/deps.sh test packages
 ln -sf /opt/python/bin/python3.12 /usr/bin/python3
 mkdir -p /usr/local/lib/pkgconfig
 cp -a /opt/mysql/include/mysql /usr/local/include/

@@ -55,7 +55,7 @@ packages="debootstrap dnsmasq-base iproute2 iptables python3-yaml tini"
 command -v dockerd >/dev/null || packages="$packages docker.io"
 export VAULT="${VAULT:-vault}"
 # shellcheck disable=SC2086  # a list of words
-{ systemd/apt-install.sh $packages && tests/lib/deps.sh demo; } || die "packages are missing"
+{ systemd/apt-install.sh $packages && tests/lib/install/deps.sh demo; } || die "packages are missing"
 [ -n "$PROGRAMS" ] || install_orchestrator
 if [ -z "${IMAGES:-}" ]; then
         IMAGES=$work/images.tar

@@ -1,4 +1,4 @@
-"""Some seconds of tests/lib/connections.py on each run: a seed that never changes, and one that nobody has seen before."""
+"""Some seconds of tests/lib/clients/connections.py on each run: a seed that never changes, and one that nobody has seen before."""
 
 import random
 

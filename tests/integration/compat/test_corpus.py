@@ -41,8 +41,8 @@ def test_configuration(scratch, name, agent):
 def test_generated_calls_give_the_results_of_go(tmp_path):
     """COMPAT_SEED selects other calls."""
     with (tmp_path / "cases.json").open("w") as file:
-        subprocess.run([f"{TOP}/tests/lib/go.sh", "run", ".", "cases", os.environ.get("COMPAT_SEED", "1"), "60000"], stdout=file,
-                       check=True, cwd=Path(__file__).parent / "go")
+        subprocess.run([f"{TOP}/tests/lib/install/go.sh", "run", ".", "cases", os.environ.get("COMPAT_SEED", "1"), "60000"],
+                       stdout=file, check=True, cwd=Path(__file__).parent / "go")
     run = subprocess.run(["make", "-C", TOP, "unit", "ONLY=unit/test_template_functions"], check=False,
                          env={**os.environ, "FUNCTION_CASES": file.name}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     assert run.returncode == 0, run.stdout.decode(errors="replace")[-20000:]

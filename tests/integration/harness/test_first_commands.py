@@ -63,7 +63,7 @@ def explain(directory, **logs):
     (directory / "test").mkdir()
     for name, text in logs.items():
         (directory / "test" / f"{name}.log").write_text(text)
-    done = run("tests/lib/explain-logs.sh", directory)
+    done = run("tests/lib/runner/explain-logs.sh", directory)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
 
@@ -85,7 +85,7 @@ def test_failures_are_shown_without_what_passed(tmp_path):
     (tmp_path / "test_it.py").write_text("def test_it():\n    print('the end of a log')\n    assert False\n")
     failed = run(sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "test_it.py", cwd=tmp_path)
     stub(tmp_path, "test_c", r"printf '[ RUN      ] good\n[       OK ] good\n[ RUN      ] bad\nheap overflow\n'; exit 1")
-    crashed = run("tests/lib/cmocka-all.sh", tmp_path / "test_c")
+    crashed = run("tests/lib/runner/cmocka-all.sh", tmp_path / "test_c")
     shown = explain(tmp_path, quick=f"$ pytest\n{failed.stdout}", unit=f"$ make unit\n{crashed.stdout}",
                     build="$ make\n  CC    good.c\nbad.c:1: error: expected ';'\nmake: *** [bad.o] Error 1\n",
                     deps="$ deps.sh\nall good\n")

@@ -55,13 +55,13 @@ def test_either_variable_takes_a_program_or_its_prefix(variable, tmp_path):
 @pytest.mark.quick
 def test_missing_micromamba_is_explained(variable, value, tmp_path):
     """In an empty tree, where no pinned build is installed, and with a PATH that holds only what the script needs."""
-    for directory in ("tests", "tests/lib", "systemd", "bin"):
+    for directory in ("tests", "tests/lib", "tests/lib/install", "systemd", "bin"):
         (tmp_path / directory).mkdir()
-    (tmp_path / "tests" / "lib" / "deps.sh").symlink_to(os.path.join(TOP, "tests", "lib", "deps.sh"))
+    (tmp_path / "tests" / "lib" / "install" / "deps.sh").symlink_to(os.path.join(TOP, "tests", "lib", "install", "deps.sh"))
     (tmp_path / "systemd" / "build-deps.sh").symlink_to("/bin/true")
     for program in ("cat", "dirname"):
         (tmp_path / "bin" / program).symlink_to(f"/usr/bin/{program}")
-    result = run("tests/lib/deps.sh", "demo", cwd=tmp_path, PATH=str(tmp_path / "bin"), BAO=bao_program(), **{variable: value})
+    result = run("tests/lib/install/deps.sh", "demo", cwd=tmp_path, PATH=str(tmp_path / "bin"), BAO=bao_program(), **{variable: value})
     assert result.returncode == 1
     assert "Install micromamba" in result.stderr and f"{variable}=PATH" in result.stderr
 
@@ -74,9 +74,9 @@ def script(path, text):
 @pytest.fixture
 def tree(tmp_path):
     """A tree in which the wheel is already installed, and whose bin/ holds only what deps.sh needs."""
-    for directory in ("tests/lib", "systemd", "bin", "compose/local", "build/openbao"):
+    for directory in ("tests/lib/install", "systemd", "bin", "compose/local", "build/openbao"):
         (tmp_path / directory).mkdir(parents=True)
-    for name in ("tests/lib/deps.sh", "tests/requirements.txt", "compose/local/programs.py"):
+    for name in ("tests/lib/install/deps.sh", "tests/requirements.txt", "compose/local/programs.py"):
         shutil.copy(os.path.join(TOP, name), tmp_path / name)
     (tmp_path / "systemd/build-deps.sh").symlink_to("/bin/true")
     for program in ("cat", "cut", "dirname", "ln", "mkdir", "rm", "sha256sum"):
@@ -88,7 +88,7 @@ def tree(tmp_path):
 
 def choose(tree, target="demo", **env):
     """Return the server that the make target would get, and what the user is told."""
-    result = run("tests/lib/deps.sh", target, "choose", cwd=tree, PATH=str(tree / "bin"), **env)
+    result = run("tests/lib/install/deps.sh", target, "choose", cwd=tree, PATH=str(tree / "bin"), **env)
     assert result.returncode == 0, result.stderr
     link = tree / f"build/{target}-server"
     return str(link.readlink().relative_to(tree)) if link.exists() else None, result.stdout
@@ -162,7 +162,7 @@ def test_a_server_with_a_file_capability_runs_under_its_own_user():
 def test_without_apt_the_containers_are_suggested(tmp_path, target):
     for program in ("dirname", "id"):
         (tmp_path / program).symlink_to(f"/usr/bin/{program}")
-    result = run("tests/lib/check-host.sh", target, sys.executable, PATH=str(tmp_path))
+    result = run("tests/lib/install/check-host.sh", target, sys.executable, PATH=str(tmp_path))
     assert result.returncode == 1
     assert re.search(r"docker run .*", result.stderr)[0] in Path(TOP, "README.md").read_text()
     assert "make up" in result.stderr and "apt-get install" not in result.stderr

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from fakes.aws import private_network
+from aws import private_network
 from installed import Programs
 from manual import code_of
 from program_table import rows

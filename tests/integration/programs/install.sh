@@ -93,7 +93,7 @@ from_maven spring
 from_conda env_readers docker-compose=5.5.1 nodejs=24.16.0
 from_npm dotenv dotenv@18.0.10
 
-# Certificates. tests/lib/deps.sh provides nginx, MariaDB and Java.
+# Certificates. tests/lib/install/deps.sh provides nginx, MariaDB and Java.
 systemd/apt-install.sh libapr1 libaprutil1 socat strace
 from_debian apache apache2-bin
 from_debian caddy caddy

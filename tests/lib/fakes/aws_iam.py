@@ -7,7 +7,7 @@ import time
 import urllib.parse
 from collections.abc import Mapping
 
-from fakes.aws import Caller, FakeAws, Response, sts_error
+from aws import Caller, FakeAws, Response, sts_error
 
 # Policies, tags and groups are not kept, so their lists are empty.
 IGNORED = ("PutUserPolicy", "TagUser", "ListGroupsForUser", "ListUserPolicies", "ListAttachedUserPolicies")

@@ -30,7 +30,7 @@ printf '%s\0' $targets | xargs -0 -n 1 -P "$(nproc)" tests/verify/fuzz/run-targe
 # connections: the driver is not clang's; it needs the programs alone.
 connections() {
         log=build/test-logs/fuzz_connections.log
-        if make --no-print-directory all >"$log" 2>&1 && tests/lib/launch.py tests/lib/connections.py >>"$log" 2>&1; then
+        if make --no-print-directory all >"$log" 2>&1 && tests/lib/launch.py tests/lib/clients/connections.py >>"$log" 2>&1; then
                 touch $DIR/counts/connections.passed
                 echo "  ok    connections: $(tail -n 1 "$log")"
         else

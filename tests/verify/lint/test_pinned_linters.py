@@ -13,7 +13,7 @@ import pytest
 from linters import PLAYBOOKS, ansible_lint, new_files
 from toolchain import TOP
 
-PINNED = [TOP / "tests/lib/go.sh", "--exec"]
+PINNED = [TOP / "tests/lib/install/go.sh", "--exec"]
 # The Go linters compile every dependency, and these are the cheapest settings for that. The JVM runs too briefly to gain from more.
 SETTINGS = {"CGO_ENABLED": "0", "GOFLAGS": "'-gcflags=all=-N -l -dwarf=false'",
             "MAVEN_OPTS": f"-XX:TieredStopAtLevel=1 -XX:+UseSerialGC {os.environ.get('MAVEN_OPTS', '')}"}

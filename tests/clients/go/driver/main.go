@@ -1,4 +1,4 @@
-// The driver of the conformance suite for the Go libraries; tests/lib/driver.py describes its commands. The argument is "sql"
+// The driver of the conformance suite for the Go libraries; tests/lib/clients/driver.py describes its commands. The argument is "sql"
 // or "pgxpool". For the benchmark, open also takes fixed_user and fixed_password, and then creates a pool without the library.
 package main
 

@@ -16,8 +16,8 @@ import provision
 import servers
 from cli import in_pipe
 from daemons import Agent, base_env, bin_dir, policy_of, token_file
-from fakes.aws import ACCOUNT, private_network
-from fakes.aws_iam import FakeIam
+from aws import ACCOUNT, private_network
+from aws_iam import FakeIam
 from manual import code_of, replace_all
 from recipes import section
 from servers import wait_until

@@ -4,7 +4,7 @@ import select
 import subprocess
 from pathlib import Path
 
-BUILD = Path(__file__).resolve().parents[2] / "build/java/tests"
+BUILD = Path(__file__).resolve().parents[3] / "build/java/tests"
 JAVA_OPTIONS = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 

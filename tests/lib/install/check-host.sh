@@ -1,7 +1,7 @@
 #!/bin/sh
 # check-host.sh demo|test PYTHON...: stops that make target at once if it cannot work on this machine, and says what to run instead.
 set -eu
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 target=$1 python=$2
 shift
 
@@ -20,4 +20,4 @@ if command -v "$python" >/dev/null && ! "$@" -c 'import sys; sys.exit(sys.versio
         exit 1
 fi
 # Root installs the packages in several steps, beside the build. Everybody else needs one command for all of them.
-can_install || tests/lib/deps.sh "$target" packages
+can_install || tests/lib/install/deps.sh "$target" packages

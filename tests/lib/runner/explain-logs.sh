@@ -1,7 +1,7 @@
 #!/bin/sh
 # explain-logs.sh DIR: prints why tests were skipped, and the output of what failed, from the logs that tests/run.py left in DIR.
 set -eu
-lists=$(dirname "$0")/../deploy/hosts
+lists=$(dirname "$0")/../../deploy/hosts
 
 # A skipped unit test gives no reason, but each group of expected skips begins with a comment that does.
 explain_skip() {

@@ -4,7 +4,7 @@
 # actionlint and Biome are installed with the toolchain, because a second environment would take as long again to resolve.
 # The caches are in build/go too, unless GOCACHE and GOMODCACHE name others.
 set -eu
-top=$(cd "$(dirname "$0")/../.." && pwd -P)
+top=$(cd "$(dirname "$0")/../../.." && pwd -P)
 
 PINS="go-nocgo=1.26.3 staticcheck=2026.1 actionlint=1.7.12 biome=2.4.10"
 prefix=$top/build/go/toolchain

@@ -26,7 +26,7 @@ import select
 import subprocess
 from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[2]
+TOP = Path(__file__).resolve().parents[3]
 REPLY_SECONDS = 150
 
 

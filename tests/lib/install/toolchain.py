@@ -4,7 +4,7 @@ import os
 import subprocess
 from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[2]
+TOP = Path(__file__).resolve().parents[3]
 LIBRARY = TOP / "common" / "client" / "go"
 PROGRAMS = TOP / "tests" / "clients" / "go"
 DRIVER = TOP / "build" / "go" / "driver"
@@ -14,8 +14,8 @@ TEST_BUILD = {"CGO_ENABLED": "1", "GOFLAGS": "-race '-gcflags=all=-N -l -dwarf=f
 
 
 def go(directory: Path, *arguments: str, env: dict[str, str] = TEST_BUILD) -> str:
-    """Run tests/lib/go.sh, and return its standard output."""
-    result = subprocess.run([str(TOP / "tests" / "lib" / "go.sh"), *arguments], cwd=directory, env={**os.environ, **env},
+    """Run tests/lib/install/go.sh, and return its standard output."""
+    result = subprocess.run([str(TOP / "tests/lib/install/go.sh"), *arguments], cwd=directory, env={**os.environ, **env},
                             capture_output=True, text=True, check=False)
     if result.returncode:
         raise RuntimeError(f"go.sh {' '.join(arguments)} failed in {directory}:\n{result.stdout}{result.stderr}")

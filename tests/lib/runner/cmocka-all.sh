@@ -2,7 +2,7 @@
 # cmocka-all.sh PROGRAM...: runs cmocka programs, several at once because many of them wait, and adds up their results.
 # Ends in "N passed, N failed, N skipped".
 set -u
-cd "$(dirname "$0")/../.." || exit 1
+cd "$(dirname "$0")/../../.." || exit 1
 
 # These take longest, so they start first.
 LONGEST='test_(db_hosts|db_pool|notes|runner|http_limits|http_transport|histories|versions)'
@@ -14,7 +14,7 @@ trap 'rm -rf "$directory"' EXIT
 {
         printf '%s\n' "$@" | grep -E "/($LONGEST)\$"
         printf '%s\n' "$@" | grep -vE "/($LONGEST)\$"
-} | xargs -d '\n' -n 1 -P $((4 * $(nproc))) tests/lib/cmocka.sh "$directory/counts"
+} | xargs -d '\n' -n 1 -P $((4 * $(nproc))) tests/lib/runner/cmocka.sh "$directory/counts"
 
 # A program without a line of counts did not finish.
 awk -v programs=$# '{ passed += $1; failed += $2; skipped += $3 }

@@ -7,7 +7,7 @@
 # Only packages that bring no service are named (the -core ones of MariaDB), and recommended ones stay out, so that
 # nothing is started or enabled on the user's machine.
 set -eu
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 
 SERVER_PACKAGES="ca-certificates openssl python3 python3-venv python3-pymysql util-linux procps"
 TEST_PACKAGES="git curl libcmocka-dev python3-pytest python3-pytest-xdist python3-sqlalchemy openssh-client libwrap0 python3-botocore python3-cryptography
@@ -69,7 +69,7 @@ if [ "$level" != demo ]; then
 fi
 if [ "$level" = all ]; then
         install_pinned build/python tests/requirements-python.txt
-        tests/lib/unpack-postgresql.sh
+        tests/lib/install/unpack-postgresql.sh
         # Tests read the agent's files with these programs, and activate its sockets.
         if ! command -v keytool >/dev/null; then
                 # OpenJDK's package fails to install without this directory, which slim images lack.

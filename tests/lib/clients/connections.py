@@ -342,7 +342,7 @@ class Fuzzer:
             self._round(random.Random(f"{seed}:{number}"))
         except (Failed, OSError, AssertionError) as e:
             raise Failed(f"{type(e).__name__}: {e}\nagain: FUZZ_SEED={seed} FUZZ_ROUND={number} "
-                         f"/usr/bin/python3 -B tests/lib/connections.py") from e
+                         f"/usr/bin/python3 -B tests/lib/clients/connections.py") from e
         self.rounds += 1
 
     def _clients(self, rng):
@@ -422,7 +422,7 @@ class Fuzzer:
             for daemon in self.daemons:
                 daemon.stop(begin)
         except (Failed, subprocess.TimeoutExpired) as e:
-            raise Failed(f"{e}; again: FUZZ_SEED={seed} FUZZ_ROUND=stop /usr/bin/python3 -B tests/lib/connections.py") from e
+            raise Failed(f"{e}; again: FUZZ_SEED={seed} FUZZ_ROUND=stop /usr/bin/python3 -B tests/lib/clients/connections.py") from e
         finally:
             for client in clients:
                 client.drop()

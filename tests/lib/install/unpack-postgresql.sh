@@ -2,7 +2,7 @@
 # Unpacks the distribution's PostgreSQL and PgBouncer into build/postgresql. Installing them would start services, so only the
 # libraries that they need are installed.
 set -eu
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 
 dependencies() {
         LC_ALL=C apt-cache depends "$@" 2>/dev/null | sed -n 's/^ *Depends: \([a-z].*\)/\1/p' | sort -u
