@@ -7,6 +7,7 @@
 #include "agent/output/target.h"
 
 #include "agent/config/config.h"
+#include "agent/keeper/demand.h"
 #include "agent/output/place.h"
 #include "agent/state/records.h"
 #include "agent/store/holds.h"
@@ -134,14 +135,12 @@ void handover_settle(struct targets *all)
 /* Any live lease of the target's secrets may be in its file or in use. */
 static void recover(struct target *t, bool is_damaged)
 {
-        void *arg;
-        const struct store_control *control = store_control(t->group->all->ctx.store, &arg);
         cleanup_json json_t *leases = NULL;
         bool has_replaced = false;
         struct fs_owner unused;
 
-        for (const struct dependency *d = t->dependencies; d && control->leases; d = d->next) {
-                cleanup_json json_t *own = d->secret ? control->leases(d->secret) : NULL;
+        for (const struct dependency *d = t->dependencies; d && t->group->all->ctx.keepers; d = d->next) {
+                cleanup_json json_t *own = d->secret ? keepers_leases(d->secret) : NULL;
 
                 has_replaced = has_replaced || json_object_size(own) > 1;
                 snapshot_merge(&leases, own);

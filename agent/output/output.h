@@ -1,4 +1,4 @@
-/* agent/output/output.h: what hands secrets out. A new output is one file and one line in the table of output.c; it sees the store and nothing above it. */
+/* agent/output/output.h: what hands secrets out. A new output is one file and one line in the table of output.c; it sees the store and keeper/demand.h. */
 #ifndef AGENT_OUTPUT_H
 #define AGENT_OUTPUT_H
 
@@ -9,6 +9,7 @@
 struct config;
 struct config_part;
 struct health;
+struct keepers;
 struct loop;
 struct metrics;
 struct outputs;
@@ -20,6 +21,7 @@ struct targets;
 struct output_context { /* borrowed for the output's life */
         struct loop *loop;
         struct store *store;
+        struct keepers *keepers; /* For keeper/demand.h. It is NULL in the unit tests of a single output. */
         struct metrics *metrics;
         const struct config *config;
         struct proxy *proxy;   /* for the listeners */

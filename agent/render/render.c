@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/config/config.h"
+#include "agent/keeper/demand.h"
 #include "agent/output/place.h"
 #include "agent/render/child.h"
 #include "agent/render/render_file.h"
@@ -212,12 +213,9 @@ static unsigned count_secrets(const struct target *t)
 /* Somebody may be about to add the key that the template lacks. Its own back-off paces these requests. */
 static void reread_secrets(const struct target *t)
 {
-        void *arg;
-        const struct store_control *control = store_control(t->group->all->ctx.store, &arg);
-
         for (const struct dependency *d = t->dependencies; d; d = d->next)
                 if (d->is_asked && d->secret)
-                        control->reread(d->secret, t->delivery.due_usec);
+                        keepers_reread(d->secret, t->delivery.due_usec);
 }
 
 /* --- a mount that changes from KV version 1 to 2, which moves the fields from .Data to .Data.data --- */

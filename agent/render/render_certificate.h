@@ -10,9 +10,9 @@ void render_apply_renew_at(const struct render *r, struct store_secret *s);
 void render_offer_certificate(const struct render *r, struct store_secret *s);
 /*
  * For `secret`: a certificate that `pkiCert` has adopted lacks the rest of Vault's response.
- * Return: true if r must wait for a new certificate, which has then been requested.
+ * Return: true if the template must wait for a new certificate, which has then been requested.
  */
-bool render_refuses_adopted(const struct render *r, struct store_secret *s);
+bool render_refuses_adopted(struct store_secret *s);
 /* Must the template wait for the next version of s, although it could read the current one? */
 bool render_awaits(const struct render *r, const struct dependency *d);
 

@@ -2,6 +2,7 @@
 #include <sys/stat.h>
 
 #include "agent/config/config.h"
+#include "agent/keeper/demand.h"
 #include "agent/render/render.h"
 #include "agent/rules/instant.h"
 #include "agent/store/store.h"
@@ -25,7 +26,7 @@ static bool has_retried_enough(const struct config *c, unsigned tries, uint64_t 
 {
         uint64_t least_usec = 0, pause_usec = PAUSE_USEC;
 
-        if (tries == STORE_TRIES_FUTILE)
+        if (tries == DEMAND_TRIES_FUTILE)
                 return true;
         for (unsigned i = 1; c->compat && i < c->vault.tries && least_usec < TRIES_USEC; i++) {
                 least_usec += pause_usec;

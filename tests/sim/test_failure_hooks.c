@@ -1,4 +1,5 @@
 /* tests/sim/test_failure_hooks.c: when on_failure runs during and after an outage (LEASES.md, rule 9). */
+#include "agent/keeper/demand.h"
 #include "common/buf.h"
 #include "tests/sim/world.h"
 #include "tests/sim/world_outputs.h"
@@ -104,14 +105,12 @@ static void hook_does_not_run_if_a_new_login_repairs_the_loss(void **state)
 
 static unsigned count_errors(void)
 {
-        void *arg;
-        const struct store_control *control = world_control(&arg);
         unsigned count = 0, tries;
 
         for (int i = 0; i < CROWD; i++) {
                 cleanup_free char *name = mem_printf("s%d", i);
 
-                count += control->trouble(store_find(world_store(), name), &tries) != NULL;
+                count += keepers_trouble(store_find(world_store(), name), &tries) != NULL;
         }
         return count;
 }

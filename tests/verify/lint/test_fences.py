@@ -16,7 +16,7 @@ INCLUDES = [  # the file, what it includes, the check, is it refused?
     ("common/http/client/x.c", "common/http/server/http_server.h", lint.check_floors, True),
     ("common/http/client/x.c", "common/http/client/http_client.h", lint.check_floors, False),
     ("agent/rules/x.c", "agent/login/auth.h", lint.check_floors, True),
-    ("agent/output/x.c", "agent/keeper/keepers.h", lint.check_floors, True),
+    ("agent/output/x.c", "agent/keeper/demand.h", lint.check_floors, False),
     ("agent/output/x.c", "agent/store/store.h", lint.check_floors, False),
     ("agent/fetch/x.c", "agent/keeper/keeper.h", lint.check_floors, True),
     ("agent/fetch/x.c", "agent/keeper/keepers.h", lint.check_floors, True),
