@@ -17,6 +17,14 @@ INCLUDES = [  # the file, what it includes, the check, is it refused?
     ("common/http/client/x.c", "common/http/client/http_client.h", lint.check_floors, False),
     ("agent/rules/x.c", "agent/login/auth.h", lint.check_floors, True),
     ("agent/output/x.c", "agent/keeper/demand.h", lint.check_floors, False),
+    ("agent/output/x.c", "agent/keeper/keepers.h", lint.check_floors, True),
+    ("agent/render/x.c", "agent/keeper/demand.h", lint.check_floors, False),
+    ("agent/render/x.c", "agent/keeper/keepers.h", lint.check_floors, True),
+    ("agent/store/x.c", "agent/keeper/demand.h", lint.check_floors, True),
+    ("agent/output/x.c", "agent/keeper/demand.h", lint.check_token, False),
+    ("agent/keeper/demand.h", "agent/store/store.h", lint.check_token, False),
+    ("agent/keeper/demand.h", "agent/rules/token.h", lint.check_token, True),
+    ("agent/keeper/demand.h", "agent/keeper/keepers.h", lint.check_token, True),
     ("agent/output/x.c", "agent/store/store.h", lint.check_floors, False),
     ("agent/fetch/x.c", "agent/keeper/keeper.h", lint.check_floors, True),
     ("agent/fetch/x.c", "agent/keeper/keepers.h", lint.check_floors, True),
@@ -64,6 +72,9 @@ CODE = [  # the files, the check, is it refused?
     ({"app/main.c": MAIN, "app/a.c": FIRST, "app/db/b.c": BACK}, lint.check_circles, False),  # the floors judge folders
     ({"app/main.c": MAIN, "common/a.c": FIRST, "common/json/b.c": BACK}, lint.check_circles, True),
 ]
+
+CODE += [({"agent/keeper/demand.h": '#include "agent/rules/a.h"\n', "agent/rules/a.h": f'#include "agent/rules/{header}"\n'},
+          lint.check_token, is_refused) for header, is_refused in [("token.h", True), ("kind.h", False)]]
 
 ACYCLIC = {"common/json/a.c": '#include "common/sys/b.h"\n#include "common/json/a.h"\n', "common/sys/b.c": '#include "common/c.h"\n'}
 CODE += [
