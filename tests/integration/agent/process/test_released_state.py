@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from directory_readers import sets_of
-from frozen_state import describe_sets, serve_issuers, thaw
+from frozen_state import SAMPLES, describe_sets, serve_issuers, thaw
 from daemons import Agent
 from releases import COMMITS
 from scene import forever
@@ -16,6 +16,9 @@ import servers
 from vault import FakeVault
 
 PENDING = ["pending-command", "pending-secret-hook", "pending-template-hook"]
+# The caller of the proxy's samples is root.
+ALL_SAMPLES = [pytest.param(path.name, marks=pytest.mark.root if path.name.endswith("-proxy") else ())
+               for path in sorted(SAMPLES.iterdir())]
 with_actions = pytest.mark.parametrize("version", [version for version in COMMITS if version != "0.1.0"])
 with_issuer_and_sets = pytest.mark.parametrize("version", list(COMMITS)[list(COMMITS).index("0.8.0"):])
 
@@ -41,16 +44,22 @@ def assert_adopted(agent, vault, world):
     assert not list(agent.state.glob("*.aside"))
 
 
-@pytest.mark.parametrize("version", COMMITS)
-def test_released_state_needs_no_login_and_no_new_lease(agent, vault, version):
-    world = thaw(version, agent, vault)
+@pytest.mark.parametrize("sample", ALL_SAMPLES)
+def test_released_state_needs_no_login_and_no_new_lease(agent, vault, sample):
+    """No command is repeated either: each pending action runs once in the two starts, and no other action runs."""
+    world = thaw(sample, agent, vault)
+    pending = [name for name in PENDING if f"echo {name}" in agent.config_file.read_text()]
+    if sample.endswith("-pending"):  # Its saved successor is delivered.
+        del world["secrets"]["db"]
     for _ in ("upgrade", "restart on the converted state"):
         vault.forget_requests()
         agent.start()
         vault.wait_for("sys/leases/renew")
         vault.wait_for("kv/notes/dbinfo")
+        servers.wait_until("every action and revocation to end", lambda: not agent.status()["unfinished"])
         assert_adopted(agent, vault, world)
         assert agent.stop() == 0
+        assert sorted(agent.read("ran").split()) == pending
 
 
 @with_actions
@@ -171,6 +180,10 @@ def test_saved_exec_is_reported_until_its_process_exits(agent, vault):
     finally:
         process.stop()
     assert "has not reconnected" not in json.dumps(agent.status()["unfinished"])
+
+
+def test_every_release_has_a_sample():
+    assert {path.name.partition("-")[0] for path in SAMPLES.iterdir()} == set(COMMITS)
 
 
 def test_every_state_file_has_a_format_version(agent, vault):
