@@ -69,6 +69,7 @@ int auth_file_read(const char *path, const char *fresh, struct auth_credentials 
         struct secret *value = NULL;
         cleanup_free char *why = NULL;
         int r = credential_read(path, c->kind, &value, &why);
+        bool is_lost = slot == &c->kept && !c->kept; /* A wrapping token works once, so it is never read again. */
 
         if (r == -ENODATA && c->kept) /* Not a failure, but its replacement may have gone wrong. */
                 *ret_error = mem_printf("%s is empty", path);
@@ -78,7 +79,7 @@ int auth_file_read(const char *path, const char *fresh, struct auth_credentials 
                 *ret_error = credential_advice(path, r, why, fresh);
                 return r;
         }
-        if (c->seen && secret_equal(c->seen, value)) {
+        if (!is_lost && c->seen && secret_equal(c->seen, value)) {
                 secret_free(value);
                 return 0;
         }

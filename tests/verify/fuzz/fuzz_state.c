@@ -13,6 +13,9 @@
 
 #define RUN_S        7200 /* longer than a lease lives: what was saved is renewed, or replaced */
 #define REQUESTS_MAX 500  /* as many as a loop without a pause needs no second for */
+/* With a wrong secret ID no login succeeds, so a refused token is renewed and looked up twice a minute until it expires. */
+#define REQUESTS_WITHOUT_LOGIN_MAX (REQUESTS_MAX + 2 * RUN_S / 30)
+#define KEPT                       "\"kept\""
 #define SECRETS                                                                                                        \
         "secret \"db\" { path = \"database/creds/notes\"  file \"%s/db.json\" { } }\n"                                 \
         "secret \"info\" { path = \"kv/notes/info\"  file \"%s/info.json\" { } }\n"
@@ -39,13 +42,13 @@ static void remove_state(void)
                 closedir(dir);
 }
 
-static void run(void)
+static void run(unsigned requests_max)
 {
         world_start();
         for (unsigned i = 0; i < 120; i++) {
                 world_run_for(RUN_S / 120);
                 must(world.running);
-                must(world_all_requests() <= REQUESTS_MAX);
+                must(world_all_requests() <= requests_max);
         }
         world_signal(SIGTERM);
         world_run_for(120);
@@ -69,7 +72,7 @@ static void start(void)
         config = mem_printf(SECRETS, world.dir, world.dir);
         world_config(config);
         fresh = world;
-        run();
+        run(REQUESTS_MAX);
         saved = world_read("state/tokens.json");
         must(saved != NULL);
         content = strstr(saved, "\"content\":");
@@ -102,6 +105,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         world = fresh;
         remove_state();
         write_state(files[data[0] % array_len(files)], data + 1, size - 1, data[0] & 0x80);
-        run();
+        run(memmem(data, size, KEPT, strlen(KEPT)) ? REQUESTS_WITHOUT_LOGIN_MAX : REQUESTS_MAX);
         return 0;
 }

@@ -138,6 +138,37 @@ static const struct {
          "{\"password\":\"second\"}"},
 };
 
+/* A damaged state can lack the credential, and so can one in which the file was mistaken for a wrapping token. */
+static void unchanged_file_is_read_again_if_its_credential_is_not_kept(void **state)
+{
+        (void)state;
+        for (size_t i = 0; i < array_len(removers); i++) {
+                struct scene *s = scene_new();
+
+                configure(s, removers[i].method, removers[i].key, s->file, removers[i].lines);
+                assert_int_equal(read_file(s, ""), 1);
+                secret_replace(&s->credentials.kept, NULL);
+                assert_int_equal(read_file(s, ""), 1);
+                sends(s, removers[i].path, removers[i].body);
+                assert_int_equal(read_file(s, ""), 0);
+                scene_free(s);
+        }
+}
+
+static void spent_wrapping_token_is_not_read_again(void **state)
+{
+        struct scene *s = scene_new();
+        struct auth_credentials *c = &s->credentials;
+        char *error = NULL;
+
+        (void)state;
+        assert_int_equal(auth_file_read(s->file, "a fresh secret-id", c, &c->wrapping, &error), 1);
+        secret_replace(&c->wrapping, NULL);
+        assert_int_equal(auth_file_read(s->file, "a fresh secret-id", c, &c->wrapping, &error), 0);
+        assert_null(c->wrapping);
+        scene_free(s);
+}
+
 /* By default, a link on a tmpfs is removed, and a later login still has the credential. */
 static void what_was_read_is_removed_and_kept(void **state)
 {
@@ -373,6 +404,8 @@ static void with_reload_any_other_pair_is_used_at_once(void **state)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                cmocka_unit_test(unchanged_file_is_read_again_if_its_credential_is_not_kept),
+                cmocka_unit_test(spent_wrapping_token_is_not_read_again),
                 cmocka_unit_test(what_was_read_is_removed_and_kept),
                 cmocka_unit_test(the_file_behind_a_link_is_removed_where_that_is_wanted),
                 cmocka_unit_test(a_fresh_one_that_came_meanwhile_stays),
