@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include "agent/agent.h"
+#include "agent/api/api_control.h"
 #include "common/clock.h"
 #include "common/expiry.h"
 #include "common/json/json.h"
@@ -98,6 +99,8 @@ uint64_t agent_boot_deadline(struct agent *a);
 
 /* --- agent_control.c --- */
 void agent_control_set(struct agent *a); /* answers what comes from below the seam */
+extern const struct api_control agent_api_control;
+bool agent_refuses(const void *bytes, size_t len, void *agent); /* as output_context.refuses */
 
 /* --- agent_expiry.c --- */
 void agent_expiry_begin(struct agent *a);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "agent/api/api_control.h"
 #include "agent/api/listener.h"
 #include "agent/api/selection.h"
 #include "agent/api/socket_report.h"
@@ -81,9 +82,8 @@ static json_t *explain_credentials(const struct config *config, const char *name
 /* What the status tells of it, and who may read it. */
 static char *explain_entry(struct socket_report *r, const struct store_secret *s)
 {
-        void *arg;
-        const struct store_control *control = store_control(r->call.o->ctx.store, &arg);
-        cleanup_json json_t *entry = control->describe(s, arg);
+        const struct output_context *ctx = &r->call.o->ctx;
+        cleanup_json json_t *entry = ctx->control->describe(s, ctx->agent);
 
         explain_secret(entry, s, r->view.peer ? &r->view : NULL);
         json_object_set_new(entry, "credentials", explain_credentials(r->call.o->ctx.config, store_name(s)));

@@ -14,6 +14,7 @@
 #include "agent/check/check_vault.h"
 #include "agent/format/format.h"
 #include "agent/login/entrance.h"
+#include "agent/output/output.h"
 #include "agent/output/place.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -171,18 +172,16 @@ static bool refuses(const void *bytes, size_t len, void *arg)
 
 int check_live(const struct config *config, const struct config_findings *findings, const char *token_file)
 {
-        static const struct store_control control = {.refuses = refuses};
         const char *pid_file = config->process.pid_file;
         struct check c = {.config = config};
-        struct store *store = store_new();
+        const struct output_context outputs = {.refuses = refuses, .agent = &c};
 
         fs_reserve(config->state_dir);
-        store_set_control(store, &control, &c);
         c.session = check_session_open(config, token_file, check_row_new(&c.report, "login"));
         c.vault = check_vault_new(config, c.session);
         for (size_t i = 0; i < config->secrets_len; i++)
                 check_block(&c, &config->secrets[i]);
-        check_templates(config, c.vault, store, &c.report);
+        check_templates(config, c.vault, &outputs, &c.report);
         for (size_t i = 0; i < config->sinks_len; i++)
                 check_sink(&c, &config->sinks[i]);
         check_changes(&c, findings);
@@ -195,6 +194,5 @@ int check_live(const struct config *config, const struct config_findings *findin
         check_vault_leases(c.vault, &c.report);
         check_vault_free(c.vault);
         check_session_close(c.session);
-        store_free(store);
         return check_report_finish(&c.report);
 }

@@ -259,7 +259,7 @@ static void check_environment(const struct renders_config *all, struct check_rep
         }
 }
 
-void check_templates(const struct config *config, struct check_vault *vault, struct store *store,
+void check_templates(const struct config *config, struct check_vault *vault, const struct output_context *ctx,
                      struct check_report *report)
 {
         static const struct render_preview preview = {.on_path = on_path, .secret = on_secret, .write = on_write};
@@ -269,7 +269,7 @@ void check_templates(const struct config *config, struct check_vault *vault, str
         for (size_t i = 0; i < all->len; i++)
                 name_map_put(last, all->items[i].destination, &all->items[i]);
         for (size_t i = 0; i < all->len; i++) {
-                struct trial t = {.pass = {.store = store, .cfg = &all->items[i], .preview = &preview},
+                struct trial t = {.pass = {.ctx = ctx, .cfg = &all->items[i], .preview = &preview},
                                   .vault = vault,
                                   .report = report};
 

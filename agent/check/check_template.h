@@ -5,9 +5,10 @@
 struct check_report;
 struct check_vault;
 struct config;
-struct store;
+struct output_context;
 
-/* The store is empty. Templates use only its control, to recognise tokens. */
-void check_templates(const struct config *config, struct check_vault *vault, struct store *store, struct check_report *report);
+/* Templates use only ctx->refuses(), to recognise tokens. */
+void check_templates(const struct config *config, struct check_vault *vault, const struct output_context *ctx,
+                     struct check_report *report);
 
 #endif

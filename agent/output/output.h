@@ -3,9 +3,11 @@
 #define AGENT_OUTPUT_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #include "common/json/json.h"
 
+struct api_control;
 struct config;
 struct config_part;
 struct health;
@@ -30,6 +32,9 @@ struct output_context { /* borrowed for the output's life */
         struct targets *targets; /* set by outputs_start() */
         void (*on_program_end)(int code, void *agent); /* the program of exec has ended: the agent is to end with that code */
         int (*check_state_dir)(void *agent); /* Returns -errno if no record may be written there. It may be NULL. */
+        const struct api_control *control; /* For the listeners. */
+        bool (*refuses)(const void *bytes, size_t len, void *agent); /* Do bytes from this host contain a token of the agent? */
+        void (*unsaved)(int error, void *agent); /* An output's record could not be saved. It may be NULL. */
         void *agent;
 };
 

@@ -253,7 +253,7 @@ static int refuse_kv_version(struct render *r, const char *name, char **error)
 static int run_pass(struct render *r, enum render_trial trial, struct render_pass *ret_pass, struct secret **ret_output,
                     char **ret_error)
 {
-        *ret_pass = (struct render_pass){.store = r->target.group->all->ctx.store,
+        *ret_pass = (struct render_pass){.ctx = &r->target.group->all->ctx,
                                          .render = r,
                                          .cfg = r->cfg,
                                          .swept = renders_of(&r->target)->swept,

@@ -73,9 +73,6 @@ const char **render_environment(void); /* new: the agent's environment, without 
 struct runner_command render_program(char *const *command, const char *const *env); /* borrows both */
 struct runner_run *render_run_command(const struct target *t, runner_fn on_end, void *arg);
 
-/* --- render_world.c --- */
-bool render_refuses(const struct store *store, const void *bytes, size_t len); /* as store_control.refuses */
-
 /* --- render_judge.c: when the process gives up --- */
 bool render_may_give_up(const struct renders *all);
 void render_on_judge(void *renders);

@@ -355,12 +355,6 @@ void store_set_control(struct store *st, const struct store_control *control, vo
         st->control_arg = arg;
 }
 
-const struct store_control *store_control(const struct store *st, void **ret_arg)
-{
-        *ret_arg = st->control_arg;
-        return &st->control;
-}
-
 /* --- for what hands out --- */
 
 /**

@@ -309,7 +309,7 @@ static int put_nul_into_serial(const char *method, const char *path, const json_
 static bool status_has_serial(void)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         json_t *status = control->describe(store_find(world_store(), "s"), arg);
         bool has_serial = json_is_string(json_object_get(status, "serial_number"));
 

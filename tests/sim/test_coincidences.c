@@ -24,7 +24,7 @@ static int setup(void **state)
         return r;
 }
 
-static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+static void on_relogin(struct api_relogin *request, int status, const char *error, uint64_t retry_after_usec)
 {
         (void)request;
         (void)status;
@@ -34,9 +34,9 @@ static void on_relogin(struct store_relogin *request, int status, const char *er
 
 static void relogin(void)
 {
-        static struct store_relogin request = {.done = on_relogin};
+        static struct api_relogin request = {.done = on_relogin};
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
 
         control->relogin(&request, arg);
 }

@@ -37,7 +37,7 @@ static void run_past_lease(unsigned leases)
 static json_t *status_of(const char *name)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
 
         return control->describe(store_find(world_store(), name), arg);
 }
@@ -45,7 +45,7 @@ static json_t *status_of(const char *name)
 static void assert_health(const char *expected)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         const char *status;
 
         assert_int_equal(control->health(NULL, &status, arg), 200);
@@ -158,7 +158,7 @@ static void rotate_is_not_delayed_and_revokes_every_earlier_lease(void **state)
         (void)state;
 }
 
-static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+static void on_relogin(struct api_relogin *request, int status, const char *error, uint64_t retry_after_usec)
 {
         (void)request;
         (void)error;
@@ -168,8 +168,8 @@ static void on_relogin(struct store_relogin *request, int status, const char *er
 
 static void relogin_revokes_the_leases_and_their_token(void **state)
 {
-        struct store_relogin request = {.done = on_relogin};
-        const struct store_control *control;
+        struct api_relogin request = {.done = on_relogin};
+        const struct api_control *control;
         void *arg;
 
         configure(HALF_TTL POLLED);
@@ -183,8 +183,8 @@ static void relogin_revokes_the_leases_and_their_token(void **state)
 
 static void relogin_revokes_a_lease_that_was_being_issued(void **state)
 {
-        struct store_relogin request = {.done = on_relogin};
-        const struct store_control *control;
+        struct api_relogin request = {.done = on_relogin};
+        const struct api_control *control;
         void *arg;
 
         configure(POLLED);
@@ -254,7 +254,7 @@ static char *withdraw_role(void)
         cleanup_json json_t *status = NULL;
         const json_t *leaving;
         void *arg;
-        const struct store_control *control;
+        const struct api_control *control;
 
         configure(TEMPLATE(
                 "out", "{{ with secret `kv/a` }}{{ (secret (print `" DB "` .Data.content)).Data.username }}{{ end }}",
@@ -274,7 +274,7 @@ static char *withdraw_role(void)
 static void assert_pending_lease(bool is_held)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         cleanup_json json_t *status = control->status(0, arg);
         const json_t *list = json_object_get(json_array_get(json_object_get(status, "leaving_secrets"), 0), "pending");
 
@@ -318,8 +318,8 @@ static void withdrawn_role_is_revoked_by_rotating_everything(void **state)
 
 static void withdrawn_role_is_revoked_by_relogin(void **state)
 {
-        struct store_relogin request = {.done = on_relogin};
-        const struct store_control *control;
+        struct api_relogin request = {.done = on_relogin};
+        const struct api_control *control;
         void *arg;
 
         mem_free(withdraw_role());

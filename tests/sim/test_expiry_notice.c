@@ -50,7 +50,7 @@ static uint64_t wall_usec(double now_s)
 static void assert_expiring(const char *kind)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         cleanup_json json_t *kinds = json_array();
         struct health h = {.expiring = kinds};
         const char *status;

@@ -22,7 +22,7 @@ static bool is_revoked(unsigned token)
         return world.token[token - 1].revoked;
 }
 
-static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+static void on_relogin(struct api_relogin *request, int status, const char *error, uint64_t retry_after_usec)
 {
         (void)request;
         (void)error;
@@ -32,9 +32,9 @@ static void on_relogin(struct store_relogin *request, int status, const char *er
 
 static void replace_token(void)
 {
-        static struct store_relogin request = {.done = on_relogin};
+        static struct api_relogin request = {.done = on_relogin};
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
 
         control->relogin(&request, arg);
         world_run_for(120);

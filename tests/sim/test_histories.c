@@ -799,7 +799,7 @@ static unsigned nested_of(const struct output_config *c)
 static bool is_left_alone(unsigned o)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         cleanup_json json_t *status = NULL;
         cleanup_free char *warning = mem_printf("/%s is edited after each run", file_names[o]);
         const json_t *warnings;

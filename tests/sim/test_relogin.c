@@ -15,12 +15,12 @@
 #define LOGIN "auth/approle/login"
 
 struct relogin {
-        struct store_relogin request;
+        struct api_relogin request;
         int status; /* 0 until the agent responds. */
         uint64_t retry_after_usec;
 };
 
-static void on_done(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+static void on_done(struct api_relogin *request, int status, const char *error, uint64_t retry_after_usec)
 {
         struct relogin *r = (struct relogin *)request;
 
@@ -33,7 +33,7 @@ static void on_done(struct store_relogin *request, int status, const char *error
 static void request_relogin(struct relogin *r)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
 
         *r = (struct relogin){.request.done = on_done};
         control->relogin(&r->request, arg);
@@ -51,7 +51,7 @@ static int relogin(void)
 static bool is_healthy(void)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         const char *status;
 
         return control->health(NULL, &status, arg) == 200 && strcmp(status, "ok") == 0;
@@ -259,7 +259,7 @@ static void concurrent_relogins_share_one_login_that_survives_a_cancellation(voi
 {
         struct relogin first, second;
         void *arg;
-        const struct store_control *control;
+        const struct api_control *control;
 
         start(false);
         world_at(LOGIN)->back_s = 3;
@@ -279,7 +279,7 @@ static int force_relogin(void)
 {
         struct relogin r = {.request = {.done = on_done, .is_forced = true}};
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
 
         control->relogin(&r.request, arg);
         world_run_for(2);
@@ -304,7 +304,7 @@ static void forced_relogin_tries_once_during_the_wait(void **state)
 static bool status_advises_force(void)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         json_t *status = control->status(0, arg), *warning;
         bool is_advised = false;
         size_t i;
@@ -333,7 +333,7 @@ static void status_advises_force_only_while_a_needed_login_waits(void **state)
 
 static void repeated_relogins_and_reloads_send_no_login_during_the_wait(void **state)
 {
-        const struct store_control *control;
+        const struct api_control *control;
         void *arg;
 
         world.secret_id = "another";

@@ -128,7 +128,7 @@ static const char *status_of(const char *member)
 {
         static char text[512];
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         cleanup_json json_t *status = control->describe(store_next_at(world_store(), SHORT_PATH, NULL), arg);
         const char *value = json_str(status, member);
 

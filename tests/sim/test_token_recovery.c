@@ -38,14 +38,14 @@ static void start(void)
 static const char *health(void)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         const char *status;
 
         control->health(NULL, &status, arg);
         return status;
 }
 
-static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+static void on_relogin(struct api_relogin *request, int status, const char *error, uint64_t retry_after_usec)
 {
         (void)request;
         (void)error;
@@ -55,11 +55,11 @@ static void on_relogin(struct store_relogin *request, int status, const char *er
 
 static int relogin(void)
 {
-        static struct store_relogin request;
+        static struct api_relogin request;
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
 
-        request = (struct store_relogin){.done = on_relogin};
+        request = (struct api_relogin){.done = on_relogin};
         relogin_status = 0;
         control->relogin(&request, arg);
         world_run_for(2);

@@ -204,7 +204,7 @@ static void assert_health(const char *expected)
 {
         const char *status;
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
 
         control->health(NULL, &status, arg);
         assert_string_equal(status, expected);

@@ -46,7 +46,7 @@ static const char *request_waiting_rotation(void)
 {
         static char reason[32];
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         json_t *body = NULL, *value;
         uint64_t retry_after_usec;
 
@@ -167,7 +167,7 @@ static void reason_is_the_retry_after_a_refusal(void **state)
 static void wait_for_the_rate_limit_is_logged_once_with_its_own_time(void **state)
 {
         void *arg;
-        const struct store_control *control;
+        const struct api_control *control;
         char early[CLOCK_TEXT_LEN], late[CLOCK_TEXT_LEN];
         const char *at;
         json_t *status;
@@ -240,7 +240,7 @@ static void many_templates_of_one_role_are_no_loop(void **state)
         (void)state;
 }
 
-static void on_relogin(struct store_relogin *request, int status, const char *error, uint64_t retry_after_usec)
+static void on_relogin(struct api_relogin *request, int status, const char *error, uint64_t retry_after_usec)
 {
         (void)request;
         (void)error;
@@ -250,11 +250,11 @@ static void on_relogin(struct store_relogin *request, int status, const char *er
 
 static void relogin(void)
 {
-        static struct store_relogin request;
+        static struct api_relogin request;
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
 
-        request = (struct store_relogin){.done = on_relogin};
+        request = (struct api_relogin){.done = on_relogin};
         control->relogin(&request, arg);
 }
 
@@ -275,7 +275,7 @@ static void relogin_replaces_a_revoked_lease_after_five_seconds(void **state)
 static void requests_share_one_lookup_and_a_valid_lease_keeps_waiting(void **state)
 {
         void *arg;
-        const struct store_control *control;
+        const struct api_control *control;
         json_t *status;
 
         configure(LONG_GRACE);

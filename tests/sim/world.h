@@ -10,10 +10,10 @@
 
 #include <jansson.h>
 
+#include "agent/api/api_control.h"
 #include "common/expiry.h"
 
 struct store;
-struct store_control;
 struct store_version;
 
 struct world_path {    /* what stands at one path of Vault */
@@ -134,7 +134,7 @@ void world_step_clock(double seconds); /* Sets the wall clock. The agent notices
 void world_signal(int signo);
 void world_kill(void);                                      /* kill -9 */
 void world_file(const char *name, const char *text);        /* writes a file in dir */
-const struct store_control *world_control(void **ret_arg); /* What the socket API calls. */
+const struct api_control *world_control(void **ret_arg); /* What the socket API calls. */
 struct store *world_store(void);                           /* Borrowed while the agent runs. */
 int world_rotate(const char *name);                        /* as an operator does: the HTTP status */
 const struct store_version *world_served(const char *name); /* what the agent hands out; NULL: nothing valid */

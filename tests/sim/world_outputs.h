@@ -66,7 +66,7 @@ static inline void rotate(const char *name)
 static inline const char *health(void)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         const char *status;
 
         (void)control->health(NULL, &status, arg);
@@ -77,7 +77,7 @@ static inline const char *health(void)
 static inline unsigned count_warnings(const char *text)
 {
         void *arg;
-        const struct store_control *control = world_control(&arg);
+        const struct api_control *control = world_control(&arg);
         json_t *status = control->status(0, arg), *warnings = json_object_get(status, "warnings");
         unsigned count = 0;
 

@@ -1,4 +1,5 @@
 /* tests/unit/support/support_socket.c: the socket output on a real UNIX socket, with a fake agent above it and raw clients below. */
+#include "agent/api/api_control.h"
 #include "tests/unit/support/support_socket.h"
 #include "tests/unit/support/support_wait.h"
 
@@ -69,7 +70,7 @@ static int on_rotate(const char *name, json_t **ret_body, uint64_t *ret_retry_af
         return w->rotate_status;
 }
 
-static void on_relogin(struct store_relogin *request, void *arg)
+static void on_relogin(struct api_relogin *request, void *arg)
 {
         (void)arg;
         request->done(request, 200, NULL, 0);
@@ -125,6 +126,9 @@ static const struct store_control control = {
         .given = on_given,
         .acked = on_acked,
         .rejected = on_rejected,
+};
+
+static const struct api_control api_control = {
         .rotate = on_rotate,
         .reload = on_reload,
         .relogin = on_relogin,
@@ -139,7 +143,9 @@ void world_start(struct world *w)
         assert_int_equal(output_socket.start(&(struct output_context){.loop = w->loop,
                                                                       .store = w->store,
                                                                       .metrics = w->metrics,
-                                                                      .config = &w->config},
+                                                                      .config = &w->config,
+                                                                      .control = &api_control,
+                                                                      .agent = w},
                                              &w->output),
                          0);
 }
