@@ -194,22 +194,18 @@ void redact_credential(char **line, const struct secret *credential)
 
 void redact_request(char **line, const struct vault_request *request)
 {
-        static const char *const names[] = {"password", "secret_id", "role_id", "jwt", "token", "iam_request_headers"};
-        bool has_credentials =
-                request->op == VAULT_LOGIN || request->op == VAULT_WRAP_LOOKUP || request->is_about_token;
         cleanup_json json_t *body = NULL;
 
-        if (!has_credentials || !request->body)
+        if (!request->credentials || !request->body)
                 return;
         body = json_read(secret_bytes(request->body), secret_len(request->body), NULL, 0);
-        for (size_t i = 0; i < array_len(names); i++) {
-                const char *credential = json_str(body, names[i]);
+        for (const struct vault_credential *field = request->credentials; field->name; field++) {
+                const char *credential = json_str(body, field->name);
 
                 if (!credential)
                         continue;
-                /* People choose passwords, and some choose secret IDs. Any other credential is long enough to be found. */
-                if (strcmp(names[i], "password") == 0 || strcmp(names[i], "secret_id") == 0)
-                        mark_field(*line, names[i], credential);
+                if (field->may_be_weak)
+                        mark_field(*line, field->name, credential);
                 mark_credential(*line, credential);
         }
         hide_marked(line);

@@ -10,6 +10,6 @@ struct vault_request;
  * The credential may be NULL.
  */
 void redact_credential(char **line, const struct secret *credential);
-void redact_request(char **line, const struct vault_request *request); /* Hides the credentials in the request's body. */
+void redact_request(char **line, const struct vault_request *request); /* Hides the fields that request->credentials names. */
 
 #endif

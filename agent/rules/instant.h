@@ -34,6 +34,11 @@ static inline uint64_t usec_max(uint64_t a, uint64_t b)
         return a > b ? a : b;
 }
 
+static inline uint64_t usec_fraction(uint64_t usec, double fraction)
+{
+        return (uint64_t)((double)usec * fraction);
+}
+
 /* A point of the wall clock, seen from the boot clock: what timers are armed with. Past points give "now". */
 static inline uint64_t instant_wall_to_boot(struct instant now, uint64_t wall_usec)
 {

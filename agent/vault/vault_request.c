@@ -101,21 +101,25 @@ void vault_request_login(struct vault_request *ret, const char *mount_path, cons
 
 void vault_request_secret_id(struct vault_request *ret, const char *mount, const char *role, const struct secret *id)
 {
+        static const struct vault_credential credentials[] = {{.name = "secret_id", .may_be_weak = true}, {0}};
         cleanup_free char *path = mem_printf("%s/role/%s/secret-id/lookup", mount, role);
         json_t *body = json_object();
 
         set_secret(body, "secret_id", id);
         fill(ret, VAULT_WRITE_BARE, "POST", api_path(path, ""), body);
+        ret->credentials = credentials;
         ret->is_about_token = true;
 }
 
 /* The token stands in the body alone: one in the header too would be used twice, and be gone. */
 void vault_request_wrap_lookup(struct vault_request *ret, const struct secret *wrapping_token)
 {
+        static const struct vault_credential credentials[] = {{.name = "token"}, {0}};
         json_t *body = json_object();
 
         set_secret(body, "token", wrapping_token);
         fill(ret, VAULT_WRAP_LOOKUP, "POST", api_path("sys/wrapping/lookup", ""), body);
+        ret->credentials = credentials;
 }
 
 void vault_request_simple(struct vault_request *ret, enum vault_op op)

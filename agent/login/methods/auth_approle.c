@@ -141,6 +141,9 @@ bool auth_verifies_secret_id(const struct config_auth *config)
         return auth_method_of(config) == &auth_approle && ((const struct approle *)config->settings)->verify_secret_id;
 }
 
+static const struct vault_credential credential_fields[] = {
+        {.name = "secret_id", .may_be_weak = true}, {.name = "role_id"}, {0}};
+
 const struct auth_method auth_approle = {
         .config = {.name = "approle",
                    .mount_path = "auth/approle",
@@ -154,6 +157,7 @@ const struct auth_method auth_approle = {
         .read_subject = read_subject,
         .read = read_credentials,
         .login = build_login,
+        .credentials = credential_fields,
         .logged_in = remove_file,
         .wrapped_by = wrapped_by,
 };

@@ -117,6 +117,8 @@ static const char *const variables[] = {"AWS_ACCESS_KEY",
                                         "AWS_WEB_IDENTITY_TOKEN_FILE=",
                                         NULL};
 
+static const struct vault_credential credential_fields[] = {{.name = "iam_request_headers"}, {0}};
+
 const struct auth_method auth_aws = {
         .config = {.name = "aws",
                    .mount_path = "auth/aws",
@@ -133,4 +135,5 @@ const struct auth_method auth_aws = {
         .fetch = fetch,
         .cancel_fetch = cloud_fetch_cancel,
         .login = cloud_fetch_login,
+        .credentials = credential_fields,
 };

@@ -50,6 +50,8 @@ static struct auth_fetch *fetch(struct loop *loop, const struct config_auth *con
 
 static const char *const variables[] = {"AZURE_CLIENT_SECRET=", "AZURE_FEDERATED_TOKEN_FILE=", NULL};
 
+static const struct vault_credential credential_fields[] = {{.name = "jwt"}, {0}};
+
 const struct auth_method auth_azure = {
         .config = {.name = "azure",
                    .mount_path = "auth/azure",
@@ -65,4 +67,5 @@ const struct auth_method auth_azure = {
         .fetch = fetch,
         .cancel_fetch = cloud_fetch_cancel,
         .login = cloud_fetch_login,
+        .credentials = credential_fields,
 };

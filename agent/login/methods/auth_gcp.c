@@ -84,6 +84,8 @@ static struct auth_fetch *fetch(struct loop *loop, const struct config_auth *con
 static const char *const variables[] = {
         "GOOGLE_CREDENTIALS=", "GOOGLE_CLOUD_KEYFILE_JSON=", "GOOGLE_APPLICATION_CREDENTIALS=", NULL};
 
+static const struct vault_credential credential_fields[] = {{.name = "jwt"}, {0}};
+
 const struct auth_method auth_gcp = {
         .config = {.name = "gcp",
                    .mount_path = "auth/gcp",
@@ -99,4 +101,5 @@ const struct auth_method auth_gcp = {
         .fetch = fetch,
         .cancel_fetch = cloud_fetch_cancel,
         .login = cloud_fetch_login,
+        .credentials = credential_fields,
 };

@@ -70,6 +70,8 @@ static struct secret *principal(const struct config_auth *config, const struct a
         return jwt_claims_principal(c->kept);
 }
 
+static const struct vault_credential credential_fields[] = {{.name = "jwt"}, {0}};
+
 const struct auth_method auth_jwt = {
         .config = {.name = "jwt",
                    .mount_path = "auth/jwt",
@@ -82,6 +84,7 @@ const struct auth_method auth_jwt = {
         .principal = principal,
         .read = read_jwt,
         .login = build_login,
+        .credentials = credential_fields,
         .reads_anew = reads_anew,
         .logged_in = logged_in,
 };

@@ -52,6 +52,8 @@ static struct secret *principal(const struct config_auth *config, const struct a
         return jwt_claims_principal(c->kept);
 }
 
+static const struct vault_credential credential_fields[] = {{.name = "jwt"}, {0}};
+
 const struct auth_method auth_kubernetes = {
         .config = {.name = "kubernetes",
                    .mount_path = "auth/kubernetes",
@@ -63,5 +65,6 @@ const struct auth_method auth_kubernetes = {
         .principal = principal,
         .read = read_token,
         .login = build_login,
+        .credentials = credential_fields,
         .reads_anew = reads_anew,
 };

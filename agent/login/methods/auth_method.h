@@ -50,6 +50,8 @@ struct auth_method {
          */
         int (*login)(const struct config_auth *config, const struct auth_credentials *c, struct vault_request *ret,
                      char **ret_error);
+        /* The fields of that request that errors must not quote, as in struct vault_request. */
+        const struct vault_credential *credentials;
         /* Does the file stay where it is? Then it is read for each login, and between them nothing of it is kept. NULL: no */
         bool (*reads_anew)(const struct config_auth *config);
         /* After success, before all is saved: remove what may go; NULL: nothing */

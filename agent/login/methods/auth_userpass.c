@@ -79,6 +79,8 @@ static const char *configured_role(const struct config_auth *config)
         return own->username;
 }
 
+static const struct vault_credential credential_fields[] = {{.name = "password", .may_be_weak = true}, {0}};
+
 const struct auth_method auth_userpass = {
         .config = {.name = "userpass",
                    .mount_path = "auth/userpass",
@@ -92,6 +94,7 @@ const struct auth_method auth_userpass = {
         .role_meta_key = "username",
         .read = read_password,
         .login = build_login,
+        .credentials = credential_fields,
         .reads_anew = reads_anew,
         .logged_in = logged_in,
 };
@@ -110,6 +113,7 @@ const struct auth_method auth_ldap = {
         .role_meta_key = "username",
         .read = read_password,
         .login = build_login,
+        .credentials = credential_fields,
         .reads_anew = reads_anew,
         .logged_in = logged_in,
 };

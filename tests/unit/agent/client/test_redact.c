@@ -8,19 +8,22 @@
 #include <cmocka.h>
 
 #include "agent/client/redact.h"
+#include "agent/login/methods/auth_method.h"
 #include "agent/vault/vault_error.h"
 #include "common/mem.h"
 #include "common/secret.h"
 
 #define TOKEN "hvs.CAESIJ7q-Zk3mW_x9TbVn2LpR8dYcA4uHs6eKf0gQ1oXiN5t"
 
-static void check_login(const char *field, const char *credential, const char *error, const char *expected)
+static void check_login(const struct auth_method *method, const char *field, const char *credential, const char *error,
+                        const char *expected)
 {
         const struct vault_member members[] = {{"role", "frontend-2", NULL}, {field, credential, NULL}};
         cleanup_free char *line = vault_error_line(error);
         struct vault_request request;
 
         vault_request_login(&request, "auth/method", NULL, members, array_len(members));
+        request.credentials = method->credentials;
         redact_request(&line, &request);
         vault_request_done(&request);
         assert_string_equal(line, expected);
@@ -28,11 +31,17 @@ static void check_login(const char *field, const char *credential, const char *e
 
 static void each_credential_of_a_login_is_hidden(void **state)
 {
-        static const char *const fields[] = {"password", "secret_id", "role_id", "jwt", "iam_request_headers"};
+        static const struct {
+                const struct auth_method *method;
+                const char *field;
+        } cases[] = {{&auth_userpass, "password"}, {&auth_ldap, "password"}, {&auth_approle, "secret_id"},
+                     {&auth_approle, "role_id"},   {&auth_jwt, "jwt"},       {&auth_kubernetes, "jwt"},
+                     {&auth_azure, "jwt"},         {&auth_gcp, "jwt"},       {&auth_aws, "iam_request_headers"}};
 
         (void)state;
-        for (size_t i = 0; i < array_len(fields); i++)
-                check_login(fields[i], TOKEN, "rule 7 bars " TOKEN " for \"frontend-2\"; ask about (" TOKEN ")",
+        for (size_t i = 0; i < array_len(cases); i++)
+                check_login(cases[i].method, cases[i].field, TOKEN,
+                            "rule 7 bars " TOKEN " for \"frontend-2\"; ask about (" TOKEN ")",
                             "rule 7 bars <hidden> for \"frontend-2\"; ask about <hidden>");
 }
 
@@ -60,20 +69,23 @@ static void escaped_password_is_hidden_without_its_field(void **state)
         for (size_t i = 0; i < array_len(cases); i++) {
                 cleanup_free char *error = mem_printf("matched %s in rule 7", cases[i][1]);
 
-                check_login("password", cases[i][0], error, "matched <hidden> in rule 7");
+                check_login(&auth_userpass, "password", cases[i][0], error, "matched <hidden> in rule 7");
         }
 }
 
 static void weak_password_is_hidden_behind_its_field(void **state)
 {
         (void)state;
-        check_login("password", "a} b", "body {\"password\": \"a} b\"} is barred", "body <hidden> is barred");
-        check_login("password", "password", "barred: {\\\"password\\\":\\\"password\\\"}", "barred: <hidden>");
-        check_login("password", "abc", "barred: ARGS:password: abc", "barred: <hidden>");
-        check_login("password", "abc", "barred: Password: abc", "barred: <hidden>");
-        check_login("password", "a\" b", "{\"body\":{\"password\":\"a\\\" b\"}, \"why\": 7}", "<hidden> \"why\": 7}");
-        check_login("password", "abc", "field \"password\" is barred", "field \"password\" is barred");
-        check_login("secret_id", "web", "barred: secret_id=web", "barred: <hidden>");
+        check_login(&auth_userpass, "password", "a} b", "body {\"password\": \"a} b\"} is barred",
+                    "body <hidden> is barred");
+        check_login(&auth_userpass, "password", "password", "barred: {\\\"password\\\":\\\"password\\\"}",
+                    "barred: <hidden>");
+        check_login(&auth_userpass, "password", "abc", "barred: ARGS:password: abc", "barred: <hidden>");
+        check_login(&auth_userpass, "password", "abc", "barred: Password: abc", "barred: <hidden>");
+        check_login(&auth_userpass, "password", "a\" b", "{\"body\":{\"password\":\"a\\\" b\"}, \"why\": 7}",
+                    "<hidden> \"why\": 7}");
+        check_login(&auth_userpass, "password", "abc", "field \"password\" is barred", "field \"password\" is barred");
+        check_login(&auth_approle, "secret_id", "web", "barred: secret_id=web", "barred: <hidden>");
 }
 
 static void vaults_own_words_do_not_reveal_a_password(void **state)
@@ -88,14 +100,14 @@ static void vaults_own_words_do_not_reveal_a_password(void **state)
         (void)state;
         for (size_t i = 0; i < array_len(errors); i++)
                 for (size_t k = 0; k < array_len(passwords); k++)
-                        check_login("password", passwords[k], errors[i], errors[i]);
+                        check_login(&auth_userpass, "password", passwords[k], errors[i], errors[i]);
 }
 
 static void parts_of_a_credential_are_hidden(void **state)
 {
         (void)state;
-        check_login("jwt", TOKEN, "matched x9TbVn2LpR8d in rule 7", "matched <hidden> in rule 7");
-        check_login("jwt", TOKEN, "a token must begin with hvs.", "a token must begin with hvs.");
+        check_login(&auth_jwt, "jwt", TOKEN, "matched x9TbVn2LpR8d in rule 7", "matched <hidden> in rule 7");
+        check_login(&auth_jwt, "jwt", TOKEN, "a token must begin with hvs.", "a token must begin with hvs.");
 }
 
 static void credential_is_hidden_wherever_the_line_is_truncated(void **state)
@@ -110,6 +122,23 @@ static void credential_is_hidden_wherever_the_line_is_truncated(void **state)
                 redact_credential(&line, token);
                 assert_null(strstr(line, "hvs.CAE"));
         }
+}
+
+static void credential_of_a_lookup_is_hidden(void **state)
+{
+        cleanup_secret struct secret *id = secret_new_from("web", 3), *token = secret_new_from(TOKEN, strlen(TOKEN));
+        cleanup_free char *line = vault_error_line("barred: " TOKEN " secret_id=web");
+        struct vault_request request;
+
+        (void)state;
+        vault_request_wrap_lookup(&request, token);
+        redact_request(&line, &request);
+        vault_request_done(&request);
+        assert_string_equal(line, "barred: <hidden> secret_id=web");
+        vault_request_secret_id(&request, "auth/approle", "role", id);
+        redact_request(&line, &request);
+        vault_request_done(&request);
+        assert_string_equal(line, "barred: <hidden> <hidden>");
 }
 
 static void error_of_a_secrets_engine_is_unchanged(void **state)
@@ -138,6 +167,7 @@ int main(void)
                 cmocka_unit_test(vaults_own_words_do_not_reveal_a_password),
                 cmocka_unit_test(parts_of_a_credential_are_hidden),
                 cmocka_unit_test(credential_is_hidden_wherever_the_line_is_truncated),
+                cmocka_unit_test(credential_of_a_lookup_is_hidden),
                 cmocka_unit_test(error_of_a_secrets_engine_is_unchanged),
         };
 
