@@ -1,15 +1,13 @@
 /* agent/ctl/exec/ctl_exec_listeners.c: finds the listening sockets of the program and its descendants, in /proc. */
 #include "agent/ctl/exec/ctl_exec_listeners.h"
 
-#include <dirent.h>
-#include <errno.h>
 #include <netinet/tcp.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
+#include "agent/ctl/exec/ctl_exec_cgroup.h"
+#include "agent/ctl/exec/ctl_exec_proc.h"
 #include "common/mem.h"
 #include "common/sys/proc_stat.h"
 
@@ -17,7 +15,6 @@
 #define UNIX_LISTENING 0x10000 /* the kernel's __SO_ACCEPTCON */
 #define NUMBER_LEN     24      /* for "%23s" */
 #define LINE_LEN       512
-#define SOCKET_LINK    "socket:["
 
 /* --- the sockets of our network namespace --- */
 
@@ -91,29 +88,10 @@ void exec_listeners_done(struct exec_listeners *list)
 
 /* --- their owners --- */
 
-/* A process that is exiting refuses inspection too, but it has no command line. One that hidepid hides has no files at all. */
-static bool is_running(pid_t pid)
+static void set_owner(unsigned long inode, pid_t pid, int fd, void *arg)
 {
-        cleanup_free char *path = mem_printf("/proc/%d/cmdline", (int)pid);
-        FILE *file = open_file(path);
-        bool has_command;
+        struct exec_listeners *list = arg;
 
-        if (!file)
-                return kill(pid, 0) == 0 || errno != ESRCH;
-        has_command = fgetc(file) != EOF;
-        fclose(file);
-        return has_command;
-}
-
-static DIR *open_directory(pid_t pid, const char *name)
-{
-        cleanup_free char *path = mem_printf("/proc/%d/%s", (int)pid, name);
-
-        return opendir(path);
-}
-
-static void set_owner(struct exec_listeners *list, unsigned long inode, pid_t pid, int fd)
-{
         for (struct exec_listener *l = list->items; l < list->items + list->len; l++) {
                 if (l->inode == inode && !l->pid) {
                         l->pid = pid;
@@ -122,101 +100,56 @@ static void set_owner(struct exec_listeners *list, unsigned long inode, pid_t pi
         }
 }
 
-/* Return: false if the descriptors cannot be read. The links are not followed, because that can block on a network file system. */
-static bool inspect_descriptors(struct exec_listeners *list, pid_t pid)
+static bool inspect(struct exec_listeners *list, pid_t pid)
 {
-        DIR *dir = open_directory(pid, "fd");
-        bool is_readable = true;
-
-        if (!dir)
-                return false;
-        for (const struct dirent *entry; is_readable && (entry = readdir(dir));) {
-                char link[LINE_LEN] = "";
-
-                if (readlinkat(dirfd(dir), entry->d_name, link, sizeof(link) - 1) < 0)
-                        is_readable = errno != EACCES && errno != EPERM;
-                else if (strncmp(link, SOCKET_LINK, strlen(SOCKET_LINK)) == 0)
-                        set_owner(list, strtoul(link + strlen(SOCKET_LINK), NULL, 10), pid,
-                                  (int)strtol(entry->d_name, NULL, 10));
-        }
-        closedir(dir);
-        return is_readable;
+        return exec_proc_visit_sockets(pid, set_owner, list) || exec_proc_visit_sockets_as_owner(pid, set_owner, list);
 }
 
-struct queue { /* of processes */
-        pid_t *pids;
-        size_t len;
-};
-
-static void enqueue(struct queue *q, pid_t pid)
+pid_t exec_listeners_find_owners(struct exec_listeners *list, pid_t pid)
 {
-        q->pids = mem_resize(q->pids, q->len + 1, sizeof(*q->pids));
-        q->pids[q->len++] = pid;
-}
-
-/* Each thread has its own children. */
-static void enqueue_children(struct queue *q, pid_t pid)
-{
-        DIR *dir = open_directory(pid, "task");
-
-        if (!dir)
-                return;
-        for (const struct dirent *entry; (entry = readdir(dir));) {
-                cleanup_free char *path = mem_printf("/proc/%d/task/%s/children", (int)pid, entry->d_name);
-                FILE *file = open_file(path);
-                char child[NUMBER_LEN];
-
-                if (!file)
-                        continue;
-                while (fscanf(file, "%23s", child) == 1)
-                        enqueue(q, (pid_t)strtol(child, NULL, 10));
-                fclose(file);
-        }
-        closedir(dir);
-}
-
-bool exec_listeners_find_owners(struct exec_listeners *list, pid_t pid)
-{
-        struct queue q = {0};
+        struct exec_pids tree;
         struct proc_stat unused;
-        bool is_complete = true;
+        pid_t opaque = 0;
 
         if (list->len == 0)
-                return true;
+                return 0;
         if (proc_stat_find(getpid(), &unused) < 0) /* /proc belongs to an outer PID namespace. */
-                return false;
-        enqueue(&q, pid);
-        for (size_t i = 0; i < q.len; i++) {
-                if (!inspect_descriptors(list, q.pids[i]) && is_running(q.pids[i]))
-                        is_complete = false;
-                enqueue_children(&q, q.pids[i]);
+                return 0;
+        tree = exec_proc_list_tree(pid);
+        for (size_t i = 0; i < tree.len; i++) {
+                if (!inspect(list, tree.items[i]) && exec_proc_is_running(tree.items[i]))
+                        opaque = tree.items[i];
         }
-        mem_free(q.pids);
-        return is_complete;
+        mem_free(tree.items);
+        return opaque;
 }
 
 /* --- the questions of the supervisor --- */
 
-/* TCP sockets are compared by address, so that the port of another server does not become new when that server restarts. */
 static bool is_among(const struct exec_listener *l, const struct exec_listeners *list)
 {
         for (size_t i = 0; i < list->len; i++) {
-                const struct exec_listener *other = &list->items[i];
-
-                if (l->port ? l->port == other->port && strcmp(l->address, other->address) == 0
-                            : l->inode == other->inode)
+                if (l->inode == list->items[i].inode)
                         return true;
         }
         return false;
 }
 
-/* Steals the list. A process that cannot be inspected, as under sudo, owns the sockets that were opened after its start. */
+static bool is_proven(const struct exec_listener *l, pid_t pid, pid_t opaque)
+{
+        if (l->pid)
+                return true;
+        return opaque && l->port && exec_cgroup_proves_owner(l->inode, pid, opaque);
+}
+
+/* Steals the list. A socket that is older than the process is not its own, even if the caller of exec has leaked it. */
 static bool owns_any(pid_t pid, struct exec_listeners *list, const struct exec_listeners *earlier)
 {
-        bool is_complete = exec_listeners_find_owners(list, pid), is_owner = false;
+        pid_t opaque = exec_listeners_find_owners(list, pid);
+        bool is_owner = false;
 
         for (size_t i = 0; i < list->len && !is_owner; i++)
-                is_owner = list->items[i].pid || (!is_complete && !is_among(&list->items[i], earlier));
+                is_owner = !is_among(&list->items[i], earlier) && is_proven(&list->items[i], pid, opaque);
         exec_listeners_done(list);
         return is_owner;
 }

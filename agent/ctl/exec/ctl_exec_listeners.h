@@ -22,10 +22,13 @@ struct exec_listeners { /* It starts as zeros. */
 /* Replaces the list with the listening sockets of our network namespace. */
 void exec_listeners_read(struct exec_listeners *list, bool with_unix);
 void exec_listeners_done(struct exec_listeners *list);
-/* Sets pid and fd for the sockets of that process and its descendants. Return: whether each of those could be inspected. */
-bool exec_listeners_find_owners(struct exec_listeners *list, pid_t pid);
+/*
+ * Sets pid and fd for the sockets of that process and its descendants.
+ * Return: the most distant of those processes that cannot be inspected, or 0.
+ */
+pid_t exec_listeners_find_owners(struct exec_listeners *list, pid_t pid);
 
-/* Both include the descendants. earlier: the listeners from just before the process was started. */
+/* Both include the descendants, and return false in doubt. earlier: the listeners from just before the process was started. */
 bool exec_process_has_port(pid_t pid, const struct exec_listeners *earlier); /* A TCP port that the kernel cannot have chosen. */
 bool exec_process_listens(pid_t pid, const struct exec_listeners *earlier);  /* On any socket, so that clients may be waiting. */
 

@@ -1,6 +1,7 @@
 """leasekeeper exec restarts a service, but never runs a job twice."""
 
 import os
+import signal
 import subprocess
 import sys
 
@@ -30,8 +31,9 @@ with socket.create_server(("127.0.0.1", int(address))) if address.isdigit() else
 # The program's parent is a thread other than the first, as under Java or Go.
 THREAD = "import subprocess, sys, threading; threading.Thread(target=subprocess.run, args=[sys.argv[1:]]).start()"
 
-# It listens like sshd, and runs its arguments as a child that does not inherit the socket.
-OLDER_PORT = "import socket, subprocess, sys; s = socket.create_server(('', 22)); sys.exit(subprocess.run(sys.argv[1:]).returncode)"
+# It runs a command that inherits its listening socket, as a job does that PHP starts.
+LEAKER = ("import os, socket, sys; s = socket.create_server(('127.0.0.1', int(sys.argv[1]))); s.set_inheritable(True);"
+          "os.execv(sys.argv[2], sys.argv[2:])")
 
 
 @pytest.fixture
@@ -142,25 +144,25 @@ def test_fixed_port_makes_a_service(site, wrapper):
     assert server.popen.wait(60) == 0 and REMEDY not in server.log_text()
 
 
-@pytest.mark.root
-@pytest.mark.parametrize("has_port", [True, False], ids=["server", "job"])
-def test_process_that_cannot_be_inspected_owns_only_new_ports(site, has_port):
-    """As in a container, root lacks CAP_SYS_PTRACE. The network is private, because other tests open ports all the time."""
+def test_socket_that_the_caller_has_leaked_makes_no_service(site):
     site.start(site.api())
-    script = f"import os, socket, time; s = socket.create_server(('', {80 if has_port else 0})); os.setuid(65534);" \
-             "print('started with', os.environ['V'], flush=True); time.sleep(600)"
-    words = command(site.agent.socket, "exec", *KEY, "--", sys.executable, "-c", script)
-    isolated = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", sys.executable, "-c", OLDER_PORT]
-    process = Process("exec", [*isolated, "setpriv", "--bounding-set=-sys_ptrace", *words], site.agent.dir / "exec.log", base_env())
-    try:
-        process.wait_for("the program to start", lambda: "started with first" in process.log_text())
-        change_key(site)
-        if has_port:
-            process.wait_for("the restart", lambda: "started with second" in process.log_text())
-        else:
-            assert (process.popen.wait(60), process.log_text().count("started with")) == (STOPPED, 1)
-    finally:
-        process.popen.kill()
+    words = command(site.agent.socket, "exec", *KEY, "--", sys.executable, "-c", LISTENER, str(site.agent.dir), "0")
+    process = Process("exec", [sys.executable, "-c", LEAKER, str(free_port()), *words], site.agent.dir / "exec.log", base_env())
+    site.programs.append(process)
+    process.wait_for("the program to start", site.seen)
+    change_key(site)
+    process.wait_for("a restart or a stop", lambda: "secrets have changed" in process.log_text())
+    assert "restarting" not in process.log_text()
+    assert (process.popen.wait(60), site.seen()) == (STOPPED, ["first"])
+
+
+def test_restart_signal_can_be_a_real_time_signal(site):
+    site.start(site.api())
+    site.program(*KEY, "-restart-signal", "RTMIN+3", script=f"""trap 'echo told >>"$0"; exit' {signal.SIGRTMIN + 3}""")
+    change_key(site)
+    assert site.wait_for_starts(3) == ["first", "told", "second"]
+    for name in ("RTMIN+", "RTMIN+31", "RTMIN+-1"):
+        assert f"unknown signal {name}" in site.run("exec", *KEY, "-restart-signal", name, "--", "true").stderr
 
 
 @pytest.mark.root
