@@ -10,7 +10,10 @@ from typing import Any
 FIRST_EPHEMERAL_PORT = 32768
 # The two lines of sidecar/compose.yaml, split where words are inserted.
 TEMPLATE = re.compile(r"^(    entrypoint: \[\S+, exec)(, .*, --)\]\n    command: \[\]$", re.M)
-SIGNAL_NAMES = {str(member.value): member.name for member in signal.Signals}
+SIGNAL_NAMES = {member.value: member.name.removeprefix("SIG") for member in signal.Signals}
+# Docker knows some signals by more names than `leasekeeper exec` does.
+SIGNAL_ALIASES = {"CLD": "CHLD", "IO": "POLL", "IOT": "ABRT"}
+REAL_TIME_SIGNALS = {"RTMIN": 34, "RTMAX": 64}
 
 
 @dataclasses.dataclass
@@ -26,9 +29,14 @@ def exposes_service_port(config: dict[str, Any]) -> bool:
 
 
 def stop_signal(config: dict[str, Any]) -> str:
-    """Return the name without SIG. Docker also accepts a number, or lower case."""
-    given = config.get("StopSignal") or "TERM"
-    return SIGNAL_NAMES.get(given, given).upper().removeprefix("SIG")
+    """Return the name that -restart-signal takes. Docker also accepts a number, lower case, or an offset from RTMAX."""
+    name = (config.get("StopSignal") or "TERM").upper().removeprefix("SIG")
+    if real_time := re.fullmatch(r"(RTMIN|RTMAX)([+-]\d+)?", name):
+        name = str(REAL_TIME_SIGNALS[real_time[1]] + int(real_time[2] or 0))
+    if name.isdigit():
+        offset = int(name) - REAL_TIME_SIGNALS["RTMIN"]
+        name = f"RTMIN+{offset}" if offset >= 0 else SIGNAL_NAMES.get(int(name), name)
+    return SIGNAL_ALIASES.get(name, name)
 
 
 def of_image(config: dict[str, Any]) -> EntryPoint:

@@ -15,6 +15,7 @@
 #define RESTART_DELAY_USEC (2 * USEC_PER_SEC)
 #define KILL_AFTER_USEC    (30 * USEC_PER_SEC)
 #define ENCODING_LEN       5 /* of ":url}" and ":raw}" */
+#define REAL_TIME          "RTMIN+"
 
 enum {
         ON_CHANGE = 1,
@@ -64,6 +65,19 @@ static int refuse(char **ret_error, char *error)
 {
         *ret_error = error;
         return -EINVAL;
+}
+
+/* An image's STOPSIGNAL can be a real-time signal, such as SIGRTMIN+3. Return: 0 if there is no such signal. */
+static int read_restart_signal(const char *name)
+{
+        const char *offset = name + (strncmp(name, "SIG", strlen("SIG")) == 0 ? strlen("SIG") : 0);
+        uint64_t number;
+
+        if (strncmp(offset, REAL_TIME, strlen(REAL_TIME)) != 0)
+                return parse_signal(name);
+        offset += strlen(REAL_TIME);
+        return parse_u64(offset, strlen(offset), (uint64_t)(SIGRTMAX - SIGRTMIN), &number) < 0 ? 0
+                                                                                               : SIGRTMIN + (int)number;
 }
 
 static int read_on_change(struct exec_options *o, const char *value, char **ret_error)
@@ -267,7 +281,7 @@ static int read_value(struct exec_options *o, int which, const char *value, char
                                       mem_printf("-restart-delay takes a duration such as 2s or 0, not %s", value));
                 return 0;
         case RESTART_SIGNAL:
-                o->restart_signo = parse_signal(value);
+                o->restart_signo = read_restart_signal(value);
                 if (o->restart_signo == SIGSTOP)
                         ctl_note("-restart-signal STOP only freezes the program, until -kill-after has passed");
                 return o->restart_signo ? 0 : refuse(ret_error, mem_printf("unknown signal %s", value));

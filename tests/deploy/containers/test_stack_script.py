@@ -175,6 +175,8 @@ def generate(script, tmp_path, config):
     (HTTP | {"StopSignal": "15"}, []),
     ({"StopSignal": "2"}, [*RESTART, "-restart-signal", "INT"]),
     ({"StopSignal": "winch"}, [*RESTART, "-restart-signal", "WINCH"]),
+    *((HTTP | {"StopSignal": name}, ["-restart-signal", "RTMIN+3"]) for name in ("SIGRTMIN+3", "37", "RTMAX-27")),
+    (HTTP | {"StopSignal": "SIGIO"}, ["-restart-signal", "POLL"]),
 ])
 def test_sidecar_declares_a_service_only_if_the_image_needs_it(script, tmp_path, config, options):
     said, app = generate(script, tmp_path, config | {"Cmd": ["serve"]})
