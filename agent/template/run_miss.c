@@ -1,8 +1,8 @@
 /*
  * agent/template/run_miss.c: follows missing values through a template, and names those whose use is a fault (missing_rule.h).
  *
- * A lookup that finds nothing marks its result, and text that is made from a marked value inherits the mark. Only the use of a
- * mark is reported, so a test or a default needs no exception.
+ * A lookup that finds nothing marks its result, and text that is made from a marked value inherits the mark, as does a
+ * conversion to a number. Only the use of a mark is reported, so a test or a default needs no exception.
  *
  * Marks must never change what a template computes, so they count against none of its limits. A mark is the serial number of an
  * entry in a ring, and one bit for each kind of missing value that it stands for. If the ring has since overwritten that entry,
@@ -128,6 +128,23 @@ static uint32_t mark_within(struct run *r, struct value v, enum missing_use use,
         return mark;
 }
 
+static bool is_one_of(const struct function *f, const char *const *names, size_t len)
+{
+        for (size_t i = 0; i < len; i++)
+                if (f->name[0] == names[i][0] && strcmp(f->name, names[i]) == 0)
+                        return true;
+        return false;
+}
+
+/* These functions turn a missing value into 0. Arithmetic is not listed, because a counter may start from a missing key. */
+static bool converts_to_number(const struct function *f)
+{
+        static const char *const names[] = {"sprig_int", "sprig_int64", "sprig_float64", "sprig_toDecimal",
+                                            "sprig_atoi"};
+
+        return is_one_of(f, names, array_len(names));
+}
+
 /* The result of these functions already has the right mark, because they return one of their inputs, or print it themselves. */
 static bool sets_own_mark(const struct function *f)
 {
@@ -135,10 +152,7 @@ static bool sets_own_mark(const struct function *f)
                 "index",         "env",       "envOrDefault", "executeTemplate", "sprig_default", "sprig_coalesce",
                 "sprig_ternary", "sprig_get", "sprig_dig",    "sprig_first",     "sprig_last"};
 
-        for (size_t i = 0; i < array_len(names); i++)
-                if (f->name[0] == names[i][0] && strcmp(f->name, names[i]) == 0)
-                        return true;
-        return false;
+        return is_one_of(f, names, array_len(names));
 }
 
 static bool has_placeholder(struct text t)
@@ -165,6 +179,8 @@ uint32_t run_miss_inherit(struct run *r, const struct function *f, const struct 
         enum missing_use use;
         uint32_t mark = 0;
 
+        if (converts_to_number(f))
+                return is_fault(args[0].miss, USE_ENCODED) ? args[0].miss : 0;
         if (made.type != VALUE_STRING || sets_own_mark(f))
                 return made.miss;
         use = has_placeholder(made.text) || escapes_placeholder(f) ? USE_PRINTED : USE_ENCODED;

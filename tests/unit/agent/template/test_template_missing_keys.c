@@ -119,6 +119,11 @@ static void printed_key_is_named_with_its_place_and_path(void **state)
                 "{{ define `n` }}{{ . }}{{ end }}{{ template `n` $d.x }}",
                 "{{ define `n` }}{{ . }}{{ end }}{{ executeTemplate `n` $d.x | toUpper }}",
                 "{{ $_ := toJSON $d.x | writeToFile `f` `` `` `0600` }}",
+                "{{ $d.x | sprig_int }}",
+                "{{ sprig_int64 $d.x | printf `%d` }}",
+                "{{ sprig_dict `port` (sprig_float64 $d.x) | toJSON }}",
+                "{{ sprig_toDecimal $d.x }}",
+                "{{ sprig_toString $d.x | sprig_atoi }}",
         };
 
         (void)state;
@@ -151,6 +156,9 @@ static void tests_and_defaults_report_nothing(void **state)
                 "{{ sprig_list $d.x `a` | sprig_compact | sprig_join `,` }}",
                 "{{ sprig_first (sprig_list `a` $d.x) }}{{ sprig_last (sprig_list $d.x `a`) }}",
                 "{{ scratch.Set `a` $d.x }}",
+                "{{ if gt (sprig_int $d.x) 0 }}a{{ end }}{{ sprig_int $d.x | sprig_default 1 }}",
+                "{{ or (sprig_int $d.x) 1 }}{{ or $d.x 0 | sprig_int }}{{ env `UNSET` | sprig_int }}",
+                "{{ sprig_add1 $d.x }}{{ sprig_int $d.x | add 1 }}{{ sprig_max 1 $d.x }}{{ sprig_int $d.null }}",
                 "{{ toJSON $d.null }}",
                 "{{ (optionalSecret `kv/none`).Data.data.x | toJSON }}",
         };
