@@ -17,6 +17,15 @@ from reader_box import DOC, follow_getting_started, image, paste, reboot  # noqa
 CONFIG = "/etc/leasekeeper/agent.hcl"
 CERTIFICATE = "openssl x509 -in /run/leasekeeper/out/tls.pem -noout"
 USER = "v-approle-notes-..."
+RESTARTING_TEMPLATE = """template {
+  destination = "/run/leasekeeper/out/db.json"
+  group = "myapp"
+  contents = <<EOF
+{"user": {{toJSON (secret "database/creds/notes").Data.username}}}
+EOF
+  on_change { unit = "myapp.service"  action = "restart" }
+}
+"""
 
 
 @pytest.fixture
@@ -139,7 +148,7 @@ def test_stopped_service_stays_stopped_with_try_restart(own_box, paste, program)
     permit(verbs)
     paste(f"""sed -i '/^secret "db"/a grace = "1s"  mint_burst = 10' {CONFIG}""")
     reboot(box)  # A reload does not refill the rate limit.
-    box.sh(f"cat >>{CONFIG}", code("JSON or YAML", "template {"))
+    box.sh(f"cat >>{CONFIG}", RESTARTING_TEMPLATE)
     paste("leasekeeper reload")
     wait_until("the hook to start the stopped service", has_current_user)
 

@@ -7,6 +7,8 @@ import re
 import shlex
 import subprocess
 
+import pytest
+
 import plain_shell
 from daemons import base_env, bin_dir, policy_of
 from lease_support import relaunch
@@ -31,6 +33,15 @@ def code(heading, beginning):
     return code_in(found[0], beginning)
 
 
+@pytest.fixture(autouse=True)
+def vault_format(request, host):
+    """Give the host's shell VAULT_FORMAT=json. A test that runs twice, because it takes `follow`, has the default format once."""
+    is_default = "follow" in request.fixturenames and request.node.callspec.params["follow"] == "once"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setitem(host.reader.env, "VAULT_FORMAT", "table" if is_default else "json")
+        yield
+
+
 def shell_arguments(stand, script, **replacements):
     """Return the arguments of subprocess.run() for a script of the page, with the names and users of this stand."""
     agent, names, ids = stand.agent, stand.names, stand.ids
@@ -42,7 +53,7 @@ def shell_arguments(stand, script, **replacements):
         '== "notes"': f'== "{names.policy}"', "database/creds/notes": names.creds_path, **replacements})
     env = {**base_env(), "PATH": f"{os.path.dirname(client)}:/usr/bin:/bin", "LEASEKEEPER_SOCKET": agent.socket,
            "HOME": stand.scratch.root, "VAULT_ADDR": stand.bao.address, "VAULT_CACERT": stand.bao.ca_file,
-           "VAULT_TOKEN": stand.vault.token}
+           "VAULT_TOKEN": stand.vault.token, "VAULT_FORMAT": "json"}
     return {"args": plain_shell.arguments(script, f'vault() {{ {shlex.quote(bao_program())} "$@"; }}'), "env": env}
 
 

@@ -114,7 +114,8 @@ class Host:
         self.config.write_text(self.config.read_text() + self.reader.localize(self.translate(blocks)))
 
     def reload(self):
-        self.sh(code("another path", "leasekeeperd policy"))
+        write_policy = code("Which policy", "# systemd").partition("# Compose")[0].rstrip()
+        self.sh(f"{write_policy} && leasekeeper reload && leasekeeper wait")
 
     def add_static_role(self, follow=None):
         """Follow the answer on migrations, in place of any earlier secret `migrate`. `follow` runs the commands."""

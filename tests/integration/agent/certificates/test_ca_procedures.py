@@ -10,6 +10,7 @@ import pytest
 
 import provision
 from manual import replace_all
+from operating import vault_format  # noqa: F401
 from recipes import block, blocks
 from sites import follow, host, hosts, prefix, refuse, site  # noqa: F401
 

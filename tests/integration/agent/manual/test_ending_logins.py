@@ -9,7 +9,7 @@ import time
 import pytest
 
 from manual import blocks_in, code_in, section_of
-from operating import code
+from operating import code, vault_format  # noqa: F401
 from sites import APPROLE_SITES, enable_login, is_valid, machine_token, new_machine, on_sites
 from sites import bystanders, follow, host, hosts, prefix, site  # noqa: F401
 
@@ -22,12 +22,11 @@ COMPROMISE = section_of(PAGE, "After a compromise")
 (REVOKE_TOKENS,) = [block for block in blocks_in(COMPROMISE) if "token revoke" in block]
 END_SECRET_ID, TRY_SECRET_ID = blocks_in(section_of(PAGE, "A secret ID"))
 END_CERTIFICATE, TRY_CERTIFICATE = blocks_in(section_of(PAGE, "A client certificate"))
-(TRY_JWT,) = blocks_in(section_of(PAGE, "A JWT"))
-AS_JSON = "export VAULT_FORMAT=json\n"
+END_JWT, TRY_JWT = blocks_in(section_of(PAGE, "A JWT"))
 
 
 def logs_in(host, attempt):
-    done = host.run(AS_JSON + attempt)
+    done = host.run(attempt)
     if host.policy in done.stdout:
         return True
     assert re.search(r"/login\nCode: (400|403|500)", done.stderr), done.stderr
@@ -63,7 +62,7 @@ def test_secret_id_of_one_host_ends(host, follow, bystanders):
     for name, content in ("role-id", role_id), ("old-secret-id", secret_id):
         (host.reader.home / name).write_text(content + "\n")
     assert logs_in(host, TRY_SECRET_ID)
-    follow(AS_JSON + END_SECRET_ID)
+    follow(END_SECRET_ID)
     assert not logs_in(host, TRY_SECRET_ID) and machine_token(host, *other)
     bystanders.assert_untouched()
 
@@ -93,7 +92,7 @@ def test_certificate_of_a_retired_host_ends(host, follow, switch, bystanders):
     switch(issue(host, "old")[0])
     retire(host)
     assert logs_in(host, TRY_CERTIFICATE)
-    follow(AS_JSON + END_CERTIFICATE)
+    follow(END_CERTIFICATE)
     assert not logs_in(host, TRY_CERTIFICATE) and logs_in(host, TRY_CERTIFICATE.replace("old.", "other."))
     bystanders.assert_untouched()
 
@@ -104,7 +103,7 @@ def test_new_role_accepts_no_certificate_from_a_compromised_host(host, switch):
     switch(issue(host, "old")[0])
     _, intruders_serial = issue(host, "intruder")
     as_intruder = TRY_CERTIFICATE.replace("old.", "intruder.")
-    token = host.sh(TRY_CERTIFICATE.replace("token_policies", "token")).strip()
+    token = json.loads(host.sh(TRY_CERTIFICATE.replace("token_policies", "token")))
 
     host.sh("systemctl stop leasekeeperd; vault delete auth/cert/certs/notes")
     host.sh(END_CERTIFICATE)
@@ -133,10 +132,10 @@ def sign(host, subject):
     return f'method "jwt" {{ config {{ path = "{path}"  role = "{host.role}"  remove_jwt_after_reading = false }} }}'
 
 
-def add_jwt_role(host, name, *subjects):
+def add_jwt_role(host, name, **claims):
     host.vault.write(f"auth/jwt/role/{name}", {
         "role_type": "jwt", "user_claim": "sub", "bound_audiences": ["vault"], "token_policies": [host.policy], "token_period": "1h",
-        **({"bound_claims": {"sub": subjects}} if subjects else {})})
+        "bound_claims": claims})
 
 
 @pytest.fixture
@@ -144,17 +143,26 @@ def jwt_site(host, switch):
     enable_login(host, "jwt", "jwt")
     public_key = host.sh("openssl genrsa -out issuer.key 2048 && openssl rsa -in issuer.key -pubout")
     host.vault.write("auth/jwt/config", {"jwt_validation_pubkeys": [public_key]})
-    add_jwt_role(host, host.role, "old", "other")
-    sign(host, "other")
+    add_jwt_role(host, host.role, sub="old")
     switch(sign(host, "old"))
 
 
 @pytest.mark.usefixtures("jwt_site")
-def test_jwt_of_a_retired_host_ends(host):
+@pytest.mark.parametrize("binding", [{"sub": ["old", "web2"], "aud": "vault"}, {}], ids=["subjects", "audience"])
+def test_jwt_of_a_retired_host_ends(host, follow, binding):
+    def settings():
+        return {key: value for key, value in host.vault.read(f"auth/jwt/role/{host.role}")["data"].items() if value}
+
     retire(host)
+    host.vault.call("DELETE", f"auth/jwt/role/{host.role}")
+    add_jwt_role(host, host.role, **binding)
+    sign(host, "web2")
+    before = settings()
     assert logs_in(host, TRY_JWT)
-    add_jwt_role(host, host.role, "other")
-    assert not logs_in(host, TRY_JWT) and logs_in(host, TRY_JWT.replace("old.", "other."))
+    for _ in range(2):
+        assert "web3" in follow(END_JWT)
+        assert not logs_in(host, TRY_JWT) and logs_in(host, TRY_JWT.replace("old.", "web2."))
+    assert settings() == {**before, "bound_claims": {**binding, "sub": ["web2", "web3"]}}
 
 
 @pytest.mark.slow
@@ -164,8 +172,8 @@ def test_check_finds_each_role_that_accepts_a_compromised_jwt(host, switch):
     token = host.vault.write("auth/jwt/login", {"role": host.role, "jwt": (host.reader.home / "old.jwt").read_text()})["auth"]
     host.sh("systemctl stop leasekeeperd; vault delete auth/jwt/role/notes")
     assert logs_in(host, TRY_JWT)
-    add_jwt_role(host, "any-subject", "other")
+    host.sh(END_JWT.replace("role/notes", "role/any-subject"))
     host.sh(REVOKE_TOKENS)
-    add_jwt_role(host, host.role, "new")
+    add_jwt_role(host, host.role, sub="new")
     switch(sign(host, "new"))
     assert not logs_in(host, TRY_JWT) and not is_valid(host, token["client_token"])

@@ -3,21 +3,23 @@
 import contextlib
 import re
 import subprocess
-import time
 
 import pytest
 
 import plain_shell
 from daemons import base_env, bin_dir, policy_of
 from manual import replace_all
-from operating import code
+from operating import code, output_of
+from pool_fixture import PoolFixture
 from postgresql import PostgreSql, program
 from servers import Process, wait_until
 
 pytestmark = pytest.mark.vault
 
-# The server is shared, so no other test's role may begin with the same eight characters.
-LONG_ROLE = "invoice-api-frontend"
+TASK = "PostgreSQL users"
+# A user's name has only the first eight characters of its role's name, so these two roles' users look alike.
+ROLE, SIMILAR_ROLE = "invoice-api", "invoice-reports"
+UNSEALED = "post-unseal setup complete"
 
 
 def environment(pool):
@@ -52,39 +54,85 @@ def logs_in(pool, user):
     return done.returncode == 0
 
 
-def test_leftover_and_revived_users_are_dropped(pg_pool):
-    pool, task = pg_pool, "PostgreSQL users"
-    pool.vault.write(f"{pool.mount}/config/db", {"username_template": ""})  # Vault's own names
-    path = copy_role(pool, LONG_ROLE)
-    start_agent(pool, f'secret "db" {{ path = "{path}"  grace = "1s"  mint_burst = 10  allow {{ user = "myapp" }} }}')
-    listing = code(task, "psql -XAt").replace("notes", LONG_ROLE[:8])
+class Site:
+    """A server of its own, because the query drops the users of every role. The agent keeps a user of each of two roles alive."""
 
-    def current():
-        return pool.agent.ask("GET", "secrets/db").json()["data"]
+    def __init__(self, scratch, bao, server):
+        pool = self.pool = PoolFixture(scratch, bao, server)
+        pool.vault.write(f"{pool.mount}/config/db", {"username_template": ""})  # Vault's own names
+        creation = pool.vault.read(f"{pool.mount}/roles/app")["data"]["creation_statements"]
+        pool.vault.write(f"{pool.mount}/roles/app", {"default_ttl": "15s", "creation_statements": [
+            statement.replace(" IN ROLE", " VALID UNTIL '{{expiration}}' IN ROLE") for statement in creation]})
+        start_agent(pool, "".join(
+            f'secret "{name}" {{ path = "{copy_role(pool, role)}"  grace = "1s"  mint_burst = 10  allow {{ user = "myapp" }} }}\n'
+            for name, role in (("db", ROLE), ("similar", SIMILAR_ROLE))))
 
-    def users():
-        return {name for (name,) in pool.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%'")}
+    def get(self, name):
+        return self.pool.agent.ask("GET", f"secrets/{name}").json()["data"]
 
-    young, old, foreign = (f"v-approle-{role}-4Zr8-{int(time.time()) - hours * 3600}"
-                           for role, hours in ((LONG_ROLE[:8], 23), (LONG_ROLE[:8], 25), ("shop", 25)))
-    pool.sql("".join(f'CREATE ROLE "{name}";' for name in (young, old, foreign)))
-    of_another_login = pool.vault.read(path)["data"]
-    revived, before = current(), users()
-    sh(pool, listing + code(task, "psql -X -f"))
-    assert users() == before - {old} and logs_in(pool, revived)
+    def users(self):
+        return {name for (name,) in self.pool.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%'")}
 
-    sh(pool, "pg_dumpall --roles-only >roles.sql; leasekeeper rotate db")
-    wait_until("the old user to be dropped", lambda: not logs_in(pool, revived))
-    lost = current()
-    pool.sql(f'DROP ROLE "{lost["username"]}"')
-    sh(pool, "psql -X -f roles.sql")
-    assert logs_in(pool, revived) and not logs_in(pool, lost)
+    def wait_for_one_ttl(self, forgotten):
+        wait_until("the forgotten password to expire", lambda: not logs_in(self.pool, forgotten))
+        assert forgotten["username"] in self.users()
 
-    sh(pool, listing.replace("24", "0") + code(task, "psql -X -f"))
-    wait_until("the last rotation to end", lambda: pool.agent.status()["secrets"][0]["state"] == "valid")
-    sh(pool, code(task, "leasekeeper rotate"))
-    assert not logs_in(pool, revived) and logs_in(pool, current())
-    assert users() == before - {old, young, revived["username"], of_another_login["username"]} | {current()["username"]}
+    def assert_query_leaves(self, *others):
+        """Run the query twice. Only the agent's two users and `others` may remain, and the output must list them."""
+        live = [self.get("db"), self.get("similar")]
+        for _ in range(2):
+            shown = sh(self.pool, code(TASK, "psql"))
+            assert self.users() == set(re.findall(r"^ (v-\S+)", shown, re.M)) == {*(user["username"] for user in live), *others}
+            assert all(logs_in(self.pool, user) for user in live)
+
+
+@contextlib.contextmanager
+def new_site(scratch, bao, name):
+    with contextlib.ExitStack() as cleanup:
+        server = PostgreSql(scratch, name)
+        cleanup.callback(server.stop)
+        server.start()
+        site = Site(scratch, bao, server)
+        cleanup.callback(site.pool.stop)
+        yield site
+
+
+def test_user_that_a_restore_has_revived_is_dropped_and_live_users_stay(scratch, pair):
+    with new_site(scratch, pair.bao, "postgresql-revived") as site:
+        pool, revived, similar = site.pool, site.get("db"), site.get("similar")
+        handmade, without_expiry = "v-reports", f"v-approle-invoice--{'a' * 20}-1700000000"
+        pool.sql(f"""CREATE ROLE "{handmade}" VALID UNTIL '2020-01-01'; CREATE ROLE "{without_expiry}";""")
+        sh(pool, "pg_dumpall --roles-only >roles.sql; leasekeeper rotate db && leasekeeper wait -strict db")
+        pool.sql(f'DROP ROLE "{site.get("db")["username"]}"')
+        sh(pool, "psql -X -f roles.sql")
+        assert logs_in(pool, revived) and not logs_in(pool, site.get("db"))
+
+        sh(pool, code(TASK, "leasekeeper rotate"))
+        site.wait_for_one_ttl(revived)
+        site.assert_query_leaves(handmade, without_expiry)
+        assert site.get("similar") == similar
+
+
+@pytest.mark.slow
+def test_user_that_a_restored_vault_has_forgotten_is_dropped_and_live_users_stay(scratch, own_stand):
+    bao = own_stand.bao
+    with new_site(scratch, bao, "postgresql-forgotten") as site:
+        pool = site.pool
+        snapshot, setups = pool.agent.dir / "snapshot", bao.process.log_text().count(UNSEALED)
+        own_stand.make_agent()  # output_of() takes its paths from the stand's agent.
+        output_of(own_stand, f"vault operator raft snapshot save {snapshot}")
+        sh(pool, "leasekeeper rotate db && leasekeeper wait -strict db")
+        forgotten = site.get("db")
+        output_of(own_stand, f"vault operator raft snapshot restore {snapshot}")
+        wait_until("the restore", lambda: bao.process.log_text().count(UNSEALED) > setups)
+        assert logs_in(pool, forgotten)
+
+        sh(pool, code("from a snapshot", "leasekeeper relogin") + "leasekeeper wait -strict")
+        similar = site.get("similar")
+        sh(pool, code(TASK, "leasekeeper rotate") + " && leasekeeper wait -strict")
+        site.wait_for_one_ttl(forgotten)
+        site.assert_query_leaves()
+        assert site.get("similar") == similar
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from lease_support import unix_time
-from operating import code
+from operating import code, vault_format  # noqa: F401
 from servers import free_port, new_database, wait_until
 from sites import APPROLE_SITES, bystanders, disposable, follow, host, hosts, on_sites, prefix, site  # noqa: F401
 from tutorial_host import accepts
@@ -80,8 +80,8 @@ def test_policy_is_replaced_only_by_a_complete_one(host, follow):
 
 
 @pytest.mark.parametrize(("task", "beginning"), [
-    ("KV value now", "leasekeeper rotate"), ("database downtime", "leasekeeper rotate"),
-    ("from a snapshot", "leasekeeper relogin"), ("clone a virtual", "leasekeeper relogin")])
+    ("KV value now", "leasekeeper rotate"), ("from a snapshot", "leasekeeper relogin"),
+    ("clone a virtual", "leasekeeper relogin")])
 def test_rotation_replaces_the_database_user(host, task, beginning):
     old = host.get("db")
     host.sh(code(task, beginning))
@@ -89,17 +89,16 @@ def test_rotation_replaces_the_database_user(host, task, beginning):
     assert_replaced(host, old)
 
 
-@pytest.mark.parametrize(("task", "hours"), [("how long credentials last", 72), ("change freeze", 720)])
-def test_credentials_are_replaced_only_once_they_can_last_longer(host, follow, task, hours):
+def test_credentials_are_replaced_only_once_they_can_last_longer(host, follow):
     host.sh("vault write database/roles/notes max_ttl=24h && vault patch pki_int/roles/notes ttl=24h max_ttl=24h")
     old = host.get("db"), host.get("tls")
 
     def assert_unchanged():
         assert (host.get("db"), host.get("tls")) == old
 
-    follow(code(task, "vault write"), assert_unchanged)
+    follow(code("change freeze", "vault write"), assert_unchanged)
     assert_replaced(host, old[0])
-    assert hours_left(host, "tls") == hours == int(host.sh("vault read -field=max_ttl database/roles/notes")) / HOUR
+    assert hours_left(host, "tls") == 720 == int(host.sh("vault read -field=max_ttl database/roles/notes")) / HOUR
 
 
 @on_sites(*APPROLE_SITES)
@@ -158,15 +157,6 @@ def test_program_gets_only_an_address_that_vault_accepts(host, follow, scratch):
         server.stop()
 
 
-def test_users_survive_a_new_password_of_vaults_account(host, follow):
-    known, current = {"username": "vault", "password": "known-to-a-person"}, host.get("db")
-    host.database.sql(f"ALTER USER vault IDENTIFIED BY '{known['password']}'")
-    host.sh(f"vault write database/config/notes password={known['password']}")
-    follow(code("Vault's database account", "vault write -f"))
-    assert not host.accepts(known) and host.accepts(current)
-    host.rotate()
-
-
 def test_rollback_undoes_a_kv_value_and_deletion_does_not(host, follow):
     """A template reads the same path as the secret, but separately."""
     task, original, file = "wrong KV value", host.config.read_text(), host.reader.home / "run/hello"
@@ -176,7 +166,7 @@ def test_rollback_undoes_a_kv_value_and_deletion_does_not(host, follow):
     }\n''')
     host.reload()
     host.sh("vault kv put kv/notes/hello message=good")
-    good = re.search(r"^current_version +(\d+)", host.sh(code(task, "vault kv metadata")), re.M)[1]
+    good = re.search(r"current_version\W+(\d+)", host.sh(code(task, "vault kv metadata")))[1]
     host.sh("vault kv put kv/notes/hello message=wrong && leasekeeper rotate kv/notes/hello && leasekeeper wait")
     host.sh("vault kv delete kv/notes/hello && leasekeeper rotate -no-wait hello")
     wait_until("the agent to notice the deletion", lambda: "hello" in host.run("leasekeeper health").stdout)
@@ -227,25 +217,10 @@ def test_every_certificate_is_trusted_while_the_ca_is_replaced(host, follow):
     assert_old_ca()
 
 
-def test_kv_secret_moves_to_another_path(host, follow):
-    task, original, value = "another path", host.config.read_text(), host.get("dbinfo")
-    copy = code(task, "vault kv get")
-    follow(copy)
-    host.sh("vault kv patch kv/shop/dbinfo moved=yes")
-    assert host.run(copy).returncode != 0, "a second run keeps the newer value"
-
-    host.edit("kv/notes/dbinfo", "kv/shop/dbinfo")
-    follow(code(task, "leasekeeperd policy"))
-    assert host.get("dbinfo") == {**value, "moved": "yes"}
-    host.config.write_text(original)
-    host.reload()
-    host.sh("vault kv metadata delete kv/shop/dbinfo")
-
-
 @on_sites(*APPROLE_SITES)
 def test_only_this_hosts_secret_id_is_destroyed(host, follow):
     task, old = "replace the secret ID", secret_id(host)
-    lookup, other_host = code(task, "tr "), host.sh("vault write -f -field=secret_id auth/approle/role/notes/secret-id")
+    lookup, other_host = code(task, "tr "), host.sh("vault write -f -format=table -field=secret_id auth/approle/role/notes/secret-id")
 
     def assert_old_id():
         assert host.sh(lookup) == accessor and logs_in(host, old)

@@ -97,26 +97,25 @@ def watch_moves(directory):
     return events
 
 
-def test_envoy_is_notified_of_each_certificate(stand):
-    """Envoy itself is not run. The test watches and reads the paths in its configuration, as a member of its group."""
+def test_watcher_of_the_parent_directory_is_notified_of_each_certificate(stand):
+    """The test watches and reads the paths as Envoy does with watched_directory, as a member of the directory's group."""
     agent, ids = stand.provision(**CALM).make_agent(), stand.ids
-    agent.config.tls_extra = outputs("Envoy", agent).replace('"envoy"', f'"{ids.app_group}"')
+    parent = f"{agent.out}/envoy"
+    agent.config.tls_extra = f'directory "{parent}/tls" {{ group = "{ids.app_group}" }}'
     agent.start()
-    sds = block("Envoy", "yaml").replace("/run/leasekeeper/out", agent.out)
-    paths = dict(re.findall(r"(\w+): { (?:filename|path): (\S+) }", sds))
 
     def as_envoy(*command):
         return subprocess.run([*ids.prefix(ids.app), *command], capture_output=True, text=True, check=True, timeout=60).stdout
 
     def check_files():
         data = stand.secret("tls")["data"]
-        assert as_envoy("cat", paths["certificate_chain"]).split() == " ".join([data["certificate"], *data["ca_chain"]]).split()
-        assert as_envoy("cat", paths["private_key"]).strip() == data["private_key"].strip()
+        assert as_envoy("cat", f"{parent}/tls/cert.pem").split() == " ".join([data["certificate"], *data["ca_chain"]]).split()
+        assert as_envoy("cat", f"{parent}/tls/key.pem").strip() == data["private_key"].strip()
         return data["certificate"]
 
     first = check_files()
-    assert "tls" in as_envoy("ls", paths["watched_directory"]).split()  # inotify needs read permission
-    with watch_moves(paths["watched_directory"]) as watched, watch_moves(os.path.dirname(paths["private_key"])) as default:
+    assert "tls" in as_envoy("ls", parent).split()  # inotify needs read permission
+    with watch_moves(parent) as watched, watch_moves(f"{parent}/tls") as default:
         assert agent.ask("POST", "/agent/v1/rotate/tls").status == 202
         assert select.select([watched], [], [], 60)[0]
         assert check_files() != first
