@@ -86,7 +86,7 @@ def test_instance_starts_only_with_both_credentials(own_box, debs, paste):
     box.put("/var/tmp/web.hcl", config.replace('"myapp"', '"www-data"'))
     box.paste(create, 'editor() { cp /var/tmp/web.hcl "$1"; }')
     box.sh("cp /etc/leasekeeper/vault-ca.pem /etc/leasekeeper.d/web/")
-    start = "export VAULT_CACERT=/etc/leasekeeper.d/web/vault-ca.pem\n" + start
+    start = "export VAULT_FORMAT=json VAULT_CACERT=/etc/leasekeeper.d/web/vault-ca.pem\n" + start
 
     paste.refused(start)
     assert not box.is_active("leasekeeperd@web")

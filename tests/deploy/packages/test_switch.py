@@ -73,7 +73,7 @@ class Host:
 
     def command(self, script, token):
         exports = f"export VAULT_ADDR={self.deployment.bao.address} VAULT_CACERT=/etc/vault-ca.pem VAULT_TOKEN={token}"
-        return "timeout 120 " + command_line(script, exports)
+        return "timeout 120 " + command_line(script, f"{exports} VAULT_FORMAT=json")
 
     def paste(self, script):
         return self.box.sh(self.command(self.prelude + script, self.deployment.vault.token))
