@@ -11,7 +11,7 @@ import sys
 def commands(nightly_suites: list[str], release_suites: list[str]) -> list[str]:
     nightly = [f"nightly {name}" for name in nightly_suites]
     if os.environ["GITHUB_REF_TYPE"] == "tag" or os.environ["GITHUB_EVENT_NAME"] == "workflow_dispatch":
-        return ["run", *nightly, *(f"nightly {name}" for name in release_suites)]
+        return ["run", *nightly, *(f"nightly release {name}" for name in release_suites)]
     return nightly if os.environ["GITHUB_EVENT_NAME"] == "schedule" else ["run"]
 
 

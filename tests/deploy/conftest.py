@@ -30,7 +30,8 @@ def pytest_collection_modifyitems(items):
         item.add_marker(pytest.mark.xdist_group(group_of(item)))
     # A free worker takes the next group. The largest groups come first, so that none begins when the other workers are nearly done.
     sizes = collections.Counter(map(group_of, items))
-    items.sort(key=lambda item: (item.get_closest_marker("last") is not None, -sizes[group_of(item)]))
+    # Once an engine has left its swarm, its containers no longer find each other by name, so that test comes last.
+    items.sort(key=lambda item: ("swarm" in item.fixturenames, -sizes[group_of(item)]))
 
 
 @pytest.hookimpl(hookwrapper=True)

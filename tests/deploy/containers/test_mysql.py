@@ -9,7 +9,7 @@ from compose_stack import SQL, Stack
 from load import Load
 from release import base_image
 
-pytestmark = pytest.mark.sid
+pytestmark = pytest.mark.mysql
 
 
 @pytest.fixture(scope="module")

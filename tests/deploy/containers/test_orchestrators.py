@@ -133,7 +133,6 @@ def swarm():
         subprocess.run(["docker", "swarm", "leave", "--force"], capture_output=True, check=False)
 
 
-@pytest.mark.last  # once an engine has left its swarm, the containers that it runs find no other by name
 def test_the_stack_serves_notes_on_a_swarm(stack, swarm):
     """Vault and the database are those of the stack of containers, which join the swarm's networks."""
     for kind, name, path in (("secret", "role-id", "/run/credentials/role-id"), ("secret", "secret-id", "/run/credentials/secret-id"),

@@ -22,7 +22,8 @@ def planned(tmp_path, event, ref_type):
 
 def jobs_of(tier):
     """The runner has no Python packages, which -S imitates."""
-    return [f"nightly {name}" for name in json.loads(run("python3", "-BS", f"{TOP}/tests/run.py", "--list", tier))]
+    command = "nightly" if tier == "nightly" else "nightly release"
+    return [f"{command} {name}" for name in json.loads(run("python3", "-BS", f"{TOP}/tests/run.py", "--list", tier))]
 
 
 def with_prerequisites(job):
@@ -43,7 +44,7 @@ def test_each_nightly_suite_is_a_job(tmp_path):
 def test_a_tag_or_a_request_also_runs_the_release_suites(tmp_path, event, ref_type):
     commands = planned(tmp_path, event, ref_type)
     assert commands == ["run", *jobs_of("nightly"), *jobs_of("release")]
-    assert "nightly test-kubernetes" in commands and "nightly test-deploy-sid" not in commands
+    assert "nightly release test-kubernetes" in commands and "nightly test-kubernetes" not in commands
 
 
 def test_everything_that_is_downloaded_is_pinned():

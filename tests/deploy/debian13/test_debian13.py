@@ -11,8 +11,8 @@ from suites import FAILURE
 
 LOG_DIR = os.path.join(TOP, "build", "test-logs", "debian13")
 # make test comes first, so that it has only the packages that it installs itself.
-COMMANDS = ["make test WERROR=-Werror", "make integration PYTEST_ARGS=\"-m 'not quick and not slow'\"",
-            "tests/run.py ci lint", "tests/run.py nightly clang"]
+COMMANDS = ["make test WERROR=-Werror", "make integration PYTEST_ARGS=\"-m 'not quick'\"", "make lint",
+            "WERROR=-Werror tests/run.py clang-build"]
 
 
 def test_a_fresh_clone_passes_its_tests_on_debian_13():

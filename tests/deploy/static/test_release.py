@@ -4,7 +4,7 @@ import pytest
 
 from roots import BUILD, TOP, VERSION, output, run, tarball
 
-pytestmark = pytest.mark.nightly
+pytestmark = pytest.mark.slow
 HOUR = 3600
 
 

@@ -20,7 +20,7 @@ def app(stand):
     return stand.start(CALM, grace="3s")
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_note_is_added_listed_and_found(stand, app):
     answer = app.ask("POST", "/api/v1/notes", {"text": "buy milk"})
     assert answer.status == 201
@@ -145,7 +145,7 @@ def test_tls_is_modern_and_the_certificate_is_vaults(stand, app):
             old.wrap_socket(raw, server_hostname="localhost")
 
 
-@pytest.mark.real_time("a write must succeed within 500 ms")
+@pytest.mark.ci("a write must succeed within 500 ms")
 def test_without_an_agent_it_lives_and_says_so(stand):
     """It listens at once; data routes answer 503, the TLS port closes a handshake until there is a certificate."""
     stand.provision(**CALM)
@@ -195,7 +195,7 @@ def test_another_dbinfo_is_proved_before_it_is_used(stand):
     wait_until("readiness", stand.app.is_ready)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_sigterm_ends_it_cleanly_and_answers_what_it_took(stand, app):
     app.add("a note")
     assert app.process.stop(signal.SIGTERM) == 0

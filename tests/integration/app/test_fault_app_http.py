@@ -75,8 +75,7 @@ def second_app(stand, *words):
 
 
 @pytest.mark.fault(53)
-@pytest.mark.slow
-@pytest.mark.alone  # The ratio holds only for the normal build on an idle machine.
+@pytest.mark.slow(alone=True)  # The ratio holds only for the normal build on an idle machine.
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
 def test_honest_clients_keep_their_pace_beside_half_requests(stand, tls):
     """Where places are scarce, too: no honest request fails, and at least 0.8 times as many are answered as by a notesd that is left

@@ -255,7 +255,7 @@ def serve_as(stand, folder, name):
     mariadb.start()
 
 
-@pytest.mark.real_time("a write must succeed within 1 s")
+@pytest.mark.ci("a write must succeed within 1 s")
 def test_the_database_is_known_by_its_certificate(own_stand):
     """dbinfo.ca_cert: TLS, and only with the server whose certificate has the name that is dialled."""
     stand = own_stand

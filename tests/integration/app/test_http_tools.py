@@ -67,7 +67,7 @@ class Attack:
 # Over TLS the tool sets up a context for each connection and takes two cores by that. In CI, TLS is attacked by
 # test_honest_clients_keep_their_pace_beside_half_requests.
 @pytest.mark.parametrize("scheme", [pytest.param("http", marks=pytest.mark.fault(53)),
-                                    pytest.param("https", marks=[pytest.mark.slow, pytest.mark.alone])])
+                                    pytest.param("https", marks=pytest.mark.slow(alone=True))])
 def test_slowhttptest_does_not_get_through(stand, tmp_path, scheme):
     """While hundreds of stuck connections of each sort come, an honest client is served at the same port each time, and quickly.
 

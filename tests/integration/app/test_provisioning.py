@@ -97,7 +97,7 @@ def test_whoever_knows_a_lease_may_revoke_it_and_nobody_may_list_them(stand, tok
     assert token.raw("POST", f"sys/leases/revoke-prefix/{path}", {})[0] == 403
 
 
-@pytest.mark.real_time("the quota's interval is 10 s")
+@pytest.mark.ci("the quota's interval is 10 s")
 def test_the_quota_blocks_whoever_mints_in_a_loop(stand, token):
     statuses = [token.raw("GET", stand.names.creds_path)[0] for _ in range(8)]
     assert statuses[:5] == [200] * 5

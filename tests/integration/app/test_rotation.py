@@ -85,7 +85,7 @@ def test_sighup_publishes_a_static_secret_whose_content_changed(stand):
     assert stand.secret("dbinfo")["data"]["note"] == "changed"
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_sighup_to_the_app_under_load(stand):
     """The app reads all again and swaps, even to the same version; nothing fails."""
     stand.start(CALM)
@@ -130,7 +130,7 @@ def test_rotate_of_one_secret_leaves_the_others(stand):
     assert stand.mints() == 1
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_revocation_at_vault_is_survived(stand):
     """Somebody revokes the lease behind the agent's back: the app says so, the agent replaces it, the app recovers."""
     stand.start(CALM)

@@ -7,6 +7,7 @@ from pathlib import Path
 import cases
 import configs
 import pytest
+from oracle import no_sanitizer
 from servers import TOP, OpenBao, new_database
 
 
@@ -37,7 +38,7 @@ def test_configuration(scratch, name, agent):
     assert not list(configs.check_ours(name) if agent == "ours" else configs.check_theirs(scratch, name))
 
 
-@pytest.mark.no_sanitizer("it runs the unit test of the normal build")
+@no_sanitizer("it runs the unit test of the normal build")
 def test_generated_calls_give_the_results_of_go(tmp_path):
     """COMPAT_SEED selects other calls."""
     with (tmp_path / "cases.json").open("w") as file:

@@ -35,7 +35,7 @@ def proxy_leases(agent):
 
 
 @pytest.mark.root
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_proxy_forwards_what_a_rule_grants_and_nothing_else(stand):
     agent = start(stand, """
         path "{transit}/encrypt/billing" {{ capabilities = ["update"] }}
@@ -93,7 +93,7 @@ def test_explain_shows_proxy_blocks(stand):
 
 
 @pytest.mark.root
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_readers_share_a_lease_until_the_last_one_revokes_it(stand):
     agent = start(stand, 'path "{creds}" {{ capabilities = ["read"] }}')
     configured = ok(stand, "GET", stand.names.creds_path, peer=stand.app_peer)

@@ -142,7 +142,7 @@ def test_hvac_example_works_with_the_rules_of_its_recipe(stand):
     assert stand.vault.read(f"pki/cert/{serial}")["data"]["certificate"].startswith("-----BEGIN CERTIFICATE-----")
 
 
-@pytest.mark.nightly
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("micromamba"), reason="needs micromamba, which installs Go")
 def test_go_api_and_its_lifetime_watcher(stand):
     program = Path(TOP, "build/go-proxy-client")

@@ -9,6 +9,7 @@ import pytest
 from agent_support import TEMPLATE
 from daemons import Agent
 import daemons
+from oracle import no_sanitizer
 from preload import preload
 import servers
 from vault import FakeVault
@@ -162,7 +163,7 @@ def test_init_container_logs_in_and_writes_the_placeholder(agent, vault, variabl
     assert agent.run() == 0 and agent.read("token") == PLACEHOLDER and len(vault.requests("auth/approle/login")) == 1
 
 
-@pytest.mark.no_sanitizer("a library is preloaded")
+@no_sanitizer("a library is preloaded")
 def test_init_container_writes_the_placeholder_although_saving_the_token_is_slow(agent):
     agent.before = ["env", "VAULT_CONFIG=e30=", f"LD_PRELOAD={preload('slow_rename')}"]
     add_sinks(agent.configure(FORCE + SOCKET + "exit_after_auth = true\n"), 'config = { path = "@/token" }')

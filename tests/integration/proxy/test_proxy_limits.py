@@ -13,12 +13,13 @@ from pathlib import Path
 
 import pytest
 from daemons import UnixConnection, ask
+from oracle import no_sanitizer
 from ports import free_port
 from scene import forever, secret
 from servers import wait_until
 
 MIB = 1 << 20
-measures_memory = pytest.mark.no_sanitizer("a sanitizer takes memory of its own")
+measures_memory = no_sanitizer("a sanitizer takes memory of its own")
 
 
 @pytest.fixture(autouse=True)
@@ -166,8 +167,7 @@ def test_concurrent_bodies_wait_instead_of_taking_memory(scene):
     scene.stop()
 
 
-@pytest.mark.slow
-@pytest.mark.alone
+@pytest.mark.slow(alone=True)
 @measures_memory
 def test_mixed_load_fits_into_64_mib_beside_a_rotation(scene):
     start(scene, secret("db"))

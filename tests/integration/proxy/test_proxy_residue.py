@@ -4,6 +4,7 @@ import base64
 import os
 
 import pytest
+from oracle import no_sanitizer
 from proxy_support import start
 from secret_search import what_is_left
 from servers import wait_until
@@ -11,7 +12,7 @@ from servers import wait_until
 pytestmark = [pytest.mark.vault, pytest.mark.root]
 
 
-@pytest.mark.no_sanitizer("a sanitizer keeps copies of stack frames")
+@no_sanitizer("a sanitizer keeps copies of stack frames")
 def test_finished_requests_and_responses_leave_no_copy(stand):
     agent = start(stand, 'path "{transit}/+/billing" {{ capabilities = ["update"] }}')
     # Finding the path of the configuration shows that the search works.

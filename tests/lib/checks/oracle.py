@@ -14,10 +14,13 @@ import re
 import signal
 import time
 
+import pytest
+
 from daemons import Agent
 from servers import wait_until
 
 SANITIZED = "ASAN_OPTIONS" in os.environ
+NOT_SANITIZED = "not under a sanitizer"
 RESIDENT_MB = 40 if not SANITIZED else 400
 GROWTH_MB = 24 if not SANITIZED else 300  # after a crowd of a thousand connections malloc keeps some
 DESCRIPTORS = 50
@@ -28,6 +31,11 @@ NEVER_SAID = ("AddressSanitizer", "runtime error", "BEGIN PRIVATE KEY", "BEGIN E
 CRASHES = {-signal.SIGSEGV, -signal.SIGABRT, -signal.SIGBUS, -signal.SIGILL, -signal.SIGFPE, -signal.SIGSYS}
 TOKEN = re.compile(r"\b(?:hv[sb]\.[\w-]{20,}|[sb]\.[A-Za-z0-9]{24}\b)")
 SECRET_KEYS = {"value", "kept", "wrapping", "password", "private_key"}
+
+
+def no_sanitizer(reason):
+    """Return a marker that skips the test under a sanitizer."""
+    return pytest.mark.skipif(SANITIZED, reason=f"{NOT_SANITIZED}: {reason}")
 
 
 # What a process costs

@@ -224,7 +224,7 @@ class Hosts:
 
 def in_its_tier(name):
     """Leave the second site to the nightly suites, because it would add minutes to CI. A pytest.param() keeps its own marks."""
-    return pytest.param(name, marks=pytest.mark.nightly) if isinstance(name, str) and name != "tutorial" else name
+    return pytest.param(name, marks=pytest.mark.slow) if isinstance(name, str) and name != "tutorial" else name
 
 
 def on_sites(*names):

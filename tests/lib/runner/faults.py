@@ -1,4 +1,4 @@
-"""The faults that must be survived, by number; the marks `fault` and `slow`; the table that `make faults` ends with.
+"""The faults that must be survived, by number, and the table of their results.
 
 A test is marked with the faults that it shows: @pytest.mark.fault(17), @pytest.mark.fault(30, 33). One that leaves a daemon
 without what it needs says so, and recovery is not waited for: @pytest.mark.fault(12, recovers=False).
@@ -86,12 +86,12 @@ def asked(item):
 # Pytest: the option, the selection, the table
 
 def pytest_addoption(parser):
-    parser.addoption("--faults", metavar="N,...", help="run the tests of these faults, or of `all`, and print a table of them")
+    parser.addoption("--faults", metavar="N,...", help="run only the tests of these faults, or of `all`, and print a table of them")
+    parser.addoption("--fault-table", action="store_true", help="print the table of all faults, and fail if one has no test")
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "fault(number, ..., recovers=True): shows what comes of these faults")
-    wanted = config.getoption("--faults")
+    wanted = "all" if config.getoption("--fault-table") else config.getoption("--faults")
     config.wanted_faults = set(FAULTS) if wanted == "all" else {int(n) for n in (wanted or "").replace(",", " ").split()}
     if config.wanted_faults - set(FAULTS):
         raise pytest.UsageError(f"faults are numbered from 1 to {max(FAULTS)}")
@@ -103,7 +103,7 @@ def pytest_collection_modifyitems(config, items):
         numbers = numbers_of(item)
         assert set(numbers) <= set(FAULTS), f"{item.nodeid}: faults {numbers}"
         item.user_properties.append(("faults", numbers))
-        if config.wanted_faults and not config.wanted_faults & set(numbers):
+        if config.getoption("--faults") and not config.wanted_faults & set(numbers):
             left.append(item)
     if left:
         config.hook.pytest_deselected(items=left)

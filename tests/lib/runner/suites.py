@@ -1,4 +1,4 @@
-"""Schedules test suites, gives each a time limit and a log, and adds up their results. tests/run.py lists them."""
+"""Schedules test suites, gives each a time limit and a log, and adds up their results. catalog.py lists them."""
 
 import contextlib
 import fnmatch
@@ -31,6 +31,10 @@ class Suite:
     has_no_count: bool = False  # A build, for example, counts as one test.
     parts: int = 1
     note: str = ""  # Printed when the suite starts.
+
+    @property
+    def log_name(self) -> str:
+        return "_".join(re.findall(r"[\w=,-]+", self.name)) + ".log"
 
 
 def with_prerequisites(names: Iterable[str], suites: Mapping[str, Suite]) -> list[Suite]:
@@ -130,7 +134,7 @@ class Runner:
 
     def run(self, suites: list[Suite], live: str = "") -> None:
         """The output of the suite named by `live` is shown as it comes."""
-        self.runs = {suite.name: Run(suite, self._log_directory / f"{suite.name}.log") for suite in suites}
+        self.runs = {suite.name: Run(suite, self._log_directory / suite.log_name) for suite in suites}
         print(f"Each step writes its log to {self._log_directory}/NAME.log.", flush=True)
         forwarded = 0
         while unfinished := [run for run in self.runs.values() if not run.verdict]:
@@ -180,9 +184,9 @@ class Runner:
         for run in runs:
             if run.errors:
                 print(f"\n{run.suite.name} ({run.log}):", *(line[:400] for line in run.errors), sep="\n")
-        print(f"\n{'suite':20} {'passed':>7} {'failed':>7} {'skipped':>7} {'time':>8} {'CPU':>8}  result")
+        print(f"\n{'passed':>7} {'failed':>7} {'skipped':>7} {'time':>8} {'CPU':>8}  suite: result")
         for r in runs:
-            print(f"{r.suite.name:20} {r.passed:7} {r.failed:7} {r.skipped:7} {r.seconds:6.0f} s {r.cpu_seconds:6.0f} s  {r.verdict}")
+            print(f"{r.passed:7} {r.failed:7} {r.skipped:7} {r.seconds:6.0f} s {r.cpu_seconds:6.0f} s  {r.suite.name}: {r.verdict}")
         outcome = "interrupted" if self._signals else "finished"
         print(f"{outcome} after {time.monotonic() - self._began:.0f} s; the logs are in {self._log_directory}")
         passed, failed, skipped = (sum(getattr(run, name) for run in runs) for name in ("passed", "failed", "skipped"))

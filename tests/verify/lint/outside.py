@@ -22,7 +22,7 @@ PYTHON_SUITES = ("bench", "integration/cluster", "integration/compat", "integrat
                  "integration/programs", "deploy/hosts", "deploy/ansible")
 BUILT_BY_MAKE_UNIT = ("tests/unit/**/*.c", "tests/sim/*.c", "tests/verify/fuzz/fuzz_*.c",
                       "tests/verify/fuzz/support*.c", "tests/verify/fuzz/replay.c")
-SCRIPTS = ("Makefile", "tests/**/*.mk", "tests/**/*.sh", "tests/run.py", ".ci/*", ".github/workflows/*")
+SCRIPTS = ("Makefile", "tests/**/*.mk", "tests/**/*.sh", "tests/run.py", "tests/lib/runner/catalog.py", ".ci/*", ".github/workflows/*")
 STRICT = ("-Werror=implicit-function-declaration", "-Werror=incompatible-pointer-types", "-Werror=int-conversion")
 
 PROOF_SCRIPT = Path("tests/verify/proof/run.sh")

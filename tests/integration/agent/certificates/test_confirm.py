@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from lease_support import CALM, reload, run_leasekeeperd, version_of, wait_for_other_version
+from oracle import no_sanitizer
 from secret_search import helper_of, memory
 from servers import Process, free_port, wait_until
 
@@ -185,8 +186,8 @@ def test_server_that_prefers_a_certificate_with_another_key_type(stand: Any, tmp
 
 
 @pytest.mark.root
-@pytest.mark.real_time("the child lives for 5 s")
-@pytest.mark.no_sanitizer("a sanitizer keeps its own copy of the environment")
+@pytest.mark.ci("the child lives for 5 s")
+@no_sanitizer("a sanitizer keeps its own copy of the environment")
 def test_the_child_has_no_secret_and_no_descriptor_and_ends_with_the_agent(stand: Any, serve: Serve) -> None:
     agent = start_agent(stand, SOME_PASSWORD="from-the-environment")
     helper, printed = helper_of(agent), Path(agent.out, "printed")

@@ -96,7 +96,7 @@ def test_verify_replaces_a_revoked_certificate(site):
     assert site.health() == "ok"
 
 
-@pytest.mark.real_time("the first lookup takes up to 30 s, and must precede the regular replacement")
+@pytest.mark.ci("the first lookup takes up to 30 s, and must precede the regular replacement")
 def test_revoked_certificate_is_replaced_without_verify_or_a_rule_for_the_lookup(site):
     site.start(certificate().replace('verify = "1s"', 'ttl = "90s"'))
     assert "/cert/" not in site.vault.read(f"sys/policies/acl/{site.mount}")["data"]["policy"]

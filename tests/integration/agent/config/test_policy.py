@@ -64,7 +64,7 @@ def prove(stand, unused=()):
         write_policy(stand, lines.values())
 
 
-@pytest.mark.real_time("the leases last 4 s")
+@pytest.mark.ci("the leases last 4 s")
 def test_the_policy_of_the_demo_is_enough_and_no_more(stand):
     stand.provision(**HASTY)
     stand.make_agent(**BUSY)

@@ -32,7 +32,7 @@ def absent(site, *programs):
     return [program for program in programs if f"(process {program.pid}) {ABSENT}" in printed]
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_moved_socket_fails_wait_until_it_is_moved_back(site):
     program, socket = site.program(*KEY), site.agent.socket
     for _ in range(2):  # The second stop finds no open stream, so only the saved list can name the program.

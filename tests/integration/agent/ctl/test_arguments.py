@@ -16,7 +16,7 @@ def output(socket, *words):
                           env={**base_env(), "LEASEKEEPER_SOCKET": socket}, timeout=60).stdout
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_options_may_follow_operands_but_fields_and_programs_are_literal(scene):
     fields = {name: f"value of {name}" for name in ("key", "-x", "--", "-socket", "-socket=/none")}
     scene.vault.script("kv/notes/dbinfo", forever({"status": 200, "body": {"data": fields}}))

@@ -64,7 +64,7 @@ def test_the_options_of_the_daemon():
     assert complete("leasekeeperd", "-log-format", "=", "j") == {"json"}
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_the_names_of_secrets(stand):
     agent = stand.provision().start_agent()
     for words in (["get"], ["watch"], ["rotate"], ["explain"], ["exec", "-env-all"]):

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from cli import in_pipe
+from oracle import no_sanitizer
 from scene import forever, secret
 from servers import wait_until
 
@@ -30,7 +31,7 @@ def test_query_selects_secrets_and_omits_fields(scene):
     assert len(short["secrets"]) == 3
 
 
-@pytest.mark.real_time("the queue lasts for about 20 s")
+@pytest.mark.ci("the queue lasts for about 20 s")
 def test_status_reports_requests_that_wait_for_the_rate_limit(scene):
     # Optional secrets do not delay the start.
     scene.start(*(secret(f"db{i}", None, "required = false") for i in range(100)), vault=("rate_limit = 5",))
@@ -44,7 +45,7 @@ def test_status_reports_requests_that_wait_for_the_rate_limit(scene):
     assert "rate_limit" not in status(scene)["vault"]
 
 
-@pytest.mark.no_sanitizer("it keeps freed memory")
+@no_sanitizer("it keeps freed memory")
 def test_large_value_takes_less_than_five_times_its_size(scene):
     def serve(value):
         data = {"data": {"value": value}, "metadata": {"version": 1, "created_time": "", "deletion_time": "", "destroyed": False}}

@@ -77,7 +77,7 @@ def test_job_gives_up_on_a_missing_secret(scene):
     assert_job_times_out(scene)
 
 
-@pytest.mark.real_time("the program must start within its limit of five seconds")
+@pytest.mark.ci("the program must start within its limit of five seconds")
 def test_start_timeout_has_no_effect_after_the_first_start(scene, tmp_path):
     scene.start(secret("db"))
     script = 'test -e "$0" && exit 7; touch "$0"; sleep 6; echo past the limit; exec sleep 600'

@@ -59,7 +59,7 @@ def clock(site):
     return block(site, "username", 'file "@/clock.json" {}', name="clock", grace="5s")
 
 
-@pytest.mark.real_time
+@pytest.mark.ci
 @pytest.mark.parametrize("field", ["username", "serial_number"])
 def test_lease_outlives_its_grace_period_until_the_job_ends(site, field):
     site.start(block(site, field), clock(site))

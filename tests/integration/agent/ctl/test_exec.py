@@ -402,7 +402,7 @@ def outcome(shell, command, prefix=None):
     return process.popen.wait(60), process.log_text()
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 @pytest.mark.parametrize("second", ["127.0.0.2", pytest.param("[::1]", marks=needs_ipv6)], ids=["ipv4", "ipv6"])
 def test_listen_holds_connections_for_the_next_process(shell, second):
     port = free_port()

@@ -76,7 +76,7 @@ def test_job_finishes_with_its_old_user(site, address):
     wait_until("the old user to be dropped", lambda: old not in site.stand.users())
 
 
-@pytest.mark.real_time
+@pytest.mark.ci
 def test_job_outlasts_the_grace_period_and_an_agent_restart(site):
     site.start(site.db(grace="5s"), site.db('file "@/clock.json" {}', name="clock", grace="7s"))
     job = start_listener(site, *USER)
@@ -125,7 +125,7 @@ def test_job_finishes_with_its_old_certificate(site):
 
 
 @pytest.mark.slow
-@pytest.mark.real_time
+@pytest.mark.ci
 def test_expiry_of_its_certificate_stops_the_job(site):
     site.start(certificate("tls", site.names.issue_path, 'ttl = "20s"'))
     job = start_listener(site, "-env", "V=tls.serial_number")

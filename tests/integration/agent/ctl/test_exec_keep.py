@@ -43,7 +43,7 @@ def assert_completes(job):
 
 
 @pytest.mark.slow
-@pytest.mark.real_time
+@pytest.mark.ci
 def test_dump_survives_rotations_and_an_agent_restart(pg_pool):
     (old,) = pg_pool.start_agent(grace="10s").users()
     with dumping(pg_pool) as (job, _):

@@ -54,8 +54,7 @@ def test_server_recovers_from_a_revocation(service):
     assert (service.stand.mints(), len(service.starts())) == (2, 2)
 
 
-@pytest.mark.smoke
-@pytest.mark.real_time("a request waits for the successor for at most 10 s")
+@pytest.mark.ci("a request waits for the successor for at most 10 s")
 def test_requests_wait_for_the_successor_after_revoke_and_rotate(service):
     old = service.settle(*OVERLAP)
     with service.connect() as kept:
@@ -89,7 +88,7 @@ def test_restart_without_overlap_skips_its_delay_after_a_lost_lease(service):
     service.wait_for_only(service.wait_for_recovery(old))
 
 
-@pytest.mark.real_time("the new user must exist before the check times out")
+@pytest.mark.ci("the new user must exist before the check times out")
 def test_check_that_hangs_also_reveals_a_revocation(service):
     service.settle(*OVERLAP)
     (service.dir / "stuck").touch()

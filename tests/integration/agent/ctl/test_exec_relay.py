@@ -129,7 +129,7 @@ def service(stand, tmp_path):
         print(service.process.log_text())
 
 
-@pytest.mark.parametrize("options", [pytest.param(OVERLAP, marks=pytest.mark.smoke), ("-overlap", "port"), ()], ids=" ".join)
+@pytest.mark.parametrize("options", [pytest.param(OVERLAP, marks=pytest.mark.quick), ("-overlap", "port"), ()], ids=" ".join)
 def test_rotation_fails_no_request(service, options):
     user = service.start_agent().start(*options)
     with service.traffic(), service.connect() as idle:
@@ -156,7 +156,7 @@ def test_old_process_finishes_its_request_with_its_lease(service):
 
 
 @pytest.mark.slow
-@pytest.mark.real_time
+@pytest.mark.ci
 def test_pinned_connection_ends_before_its_user_reaches_max_ttl(service):
     old = service.start_agent(default_ttl="48s", max_ttl="48s").start(*OVERLAP, "-kill-after", "5m")
     with service.upgraded() as user:
@@ -167,7 +167,7 @@ def test_pinned_connection_ends_before_its_user_reaches_max_ttl(service):
     assert "the lease is about to expire" in service.process.log_text()
 
 
-@pytest.mark.real_time
+@pytest.mark.ci
 @pytest.mark.slow
 def test_end_of_the_hold_stops_the_old_process_after_its_plain_request(service):
     old = service.start_agent('keep_limit = "10s"').start(*OVERLAP, "-kill-after", "5m")
@@ -245,7 +245,7 @@ def test_program_with_a_lock_is_stopped_first_at_keep_limit(service):
 
 
 @pytest.mark.slow
-@pytest.mark.real_time
+@pytest.mark.ci
 def test_only_a_consumer_that_asks_gets_notice_of_max_ttl(service):
     (service.dir / "lock").touch()
     old = service.start_agent(default_ttl="20s", max_ttl="20s").start(*OVERLAP)

@@ -28,7 +28,7 @@ def until_exists(name):
     return f"until [ -e {name} ]; do sleep 0.1; done"
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_rotation_is_unfinished_until_the_program_has_restarted(site):
     site.start(site.db(), site.api())
     site.program(*USER, script=f"trap '{until_exists(site.agent.dir / 'stop')}; exit' TERM")

@@ -12,11 +12,12 @@ import pytest
 
 from daemons import Agent
 from fake_clock import FakeClock
+from oracle import no_sanitizer
 from servers import wait_until
 
 pytestmark = pytest.mark.vault
 slow = pytest.mark.slow
-preloads = pytest.mark.no_sanitizer("a sanitizer's runtime must be the first library of a process")
+preloads = no_sanitizer("a sanitizer's runtime must be the first library of a process")
 mounts = pytest.mark.skipif(subprocess.run(["unshare", "--mount", "true"], check=False, capture_output=True).returncode != 0,
                             reason="needs a mount namespace")
 

@@ -15,7 +15,7 @@ import time
 import pytest
 
 from scene import certificate, secret
-from oracle import SANITIZED
+from oracle import SANITIZED, no_sanitizer
 from servers import wait_until
 from directory_readers import replace_directories
 from fake_clock import FakeClock
@@ -264,7 +264,7 @@ def test_a_machine_that_slept(scene):
 
 
 @pytest.mark.fault(24)
-@pytest.mark.no_sanitizer("a sanitizer's runtime must be the first library of a process")
+@no_sanitizer("a sanitizer's runtime must be the first library of a process")
 def test_the_wall_clock_is_set(scene):
     """
     An hour on, an hour back: leases do not move, each is renewed once, certificates stay. Ten years on: the certificate has

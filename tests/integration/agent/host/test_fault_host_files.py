@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 
+from oracle import no_sanitizer
 from scene import secret
 from lease_support import CALM, version_of, wait_for_other_version
 from load import Load
@@ -101,7 +102,7 @@ def test_an_output_is_read_only_or_its_folder_gone(scene):
 
 # Thousands of replacements
 
-not_sanitized = pytest.mark.no_sanitizer("a sanitizer takes memory of its own")
+not_sanitized = no_sanitizer("a sanitizer takes memory of its own")
 
 
 class MemoryCap:

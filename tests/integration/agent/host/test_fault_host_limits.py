@@ -11,7 +11,7 @@ import pytest
 from scene import secret
 from lease_support import CALM, accessor, user_of
 import oracle
-from oracle import SANITIZED
+from oracle import SANITIZED, no_sanitizer
 from servers import wait_until
 from secret_search import helper_of
 
@@ -64,7 +64,7 @@ def test_an_agent_without_getrandom(scene):
 
 @pytest.mark.fault(37)
 @pytest.mark.root
-@pytest.mark.no_sanitizer("a sanitizer reads /proc/self/maps")
+@no_sanitizer("a sanitizer reads /proc/self/maps")
 def test_an_agent_without_proc(scene):
     """It serves those whom the kernel names by user; who has a rule by unit alone gets nothing, for nobody can tell his."""
     scene.agent.before = WITHOUT_PROC
@@ -119,7 +119,7 @@ def trace(stand, uid, *pids):
 
 @pytest.mark.fault(35)
 @pytest.mark.root
-@pytest.mark.no_sanitizer("its leak checker must trace the process")
+@no_sanitizer("its leak checker must trace the process")
 def test_the_same_user_can_neither_trace_nor_read_the_daemons(stand):
     """A process of their own user may do it to another of its own; not to them, nor to the agent's helper."""
     stand.start(CALM)
@@ -140,7 +140,7 @@ def dumping_in(folder):
 
 @pytest.mark.fault(35, recovers=False)
 @pytest.mark.root
-@pytest.mark.no_sanitizer("a sanitizer catches the signals")
+@no_sanitizer("a sanitizer catches the signals")
 def test_a_crash_leaves_no_core(stand):
     """Where a program that does not care leaves one."""
     stand.start(CALM)

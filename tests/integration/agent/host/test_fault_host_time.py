@@ -5,13 +5,14 @@ import time
 
 import pytest
 
+from oracle import no_sanitizer
 from scene import secret
 from lease_support import CALM, Made, block, put_file, under_load, versions, wait_for_log, wait_for_other_version
 from preload import preload
 from servers import wait_until
 from fake_clock import FakeClock
 
-not_sanitized = pytest.mark.no_sanitizer("a sanitizer's runtime must be the first library of a process")
+not_sanitized = no_sanitizer("a sanitizer's runtime must be the first library of a process")
 
 
 # Sleep

@@ -13,6 +13,7 @@ import time
 
 import pytest
 
+from oracle import no_sanitizer
 from scene import agent_on_fake, certificate, secret
 from daemons import App
 from lease_support import CALM
@@ -127,14 +128,14 @@ def torture_all(scene, lives):
 
 
 @pytest.mark.fault(30)
-@pytest.mark.no_sanitizer("a sanitizer has a malloc of its own")
+@no_sanitizer("a sanitizer has a malloc of its own")
 def test_some_calls_that_fail_leave_no_crash_and_nothing_half_written(scene):
     torture_all(scene, QUICK)
 
 
 @pytest.mark.slow
 @pytest.mark.fault(30)
-@pytest.mark.no_sanitizer("a sanitizer has a malloc of its own")
+@no_sanitizer("a sanitizer has a malloc of its own")
 def test_calls_that_fail_leave_no_crash_and_nothing_half_written(scene):
     torture_all(scene, THOROUGH)
 
@@ -167,7 +168,7 @@ def torture_app(stand, lives):
 
 
 @pytest.mark.fault(30)
-@pytest.mark.no_sanitizer("a sanitizer has a malloc of its own")
+@no_sanitizer("a sanitizer has a malloc of its own")
 def test_notesd_without_memory_for_a_moment(stand):
     """It goes on or ends with 1; what it confirmed is there."""
     torture_app(stand, QUICK)
@@ -175,6 +176,6 @@ def test_notesd_without_memory_for_a_moment(stand):
 
 @pytest.mark.slow
 @pytest.mark.fault(30)
-@pytest.mark.no_sanitizer("a sanitizer has a malloc of its own")
+@no_sanitizer("a sanitizer has a malloc of its own")
 def test_notesd_without_memory_at_any_moment(stand):
     torture_app(stand, THOROUGH)

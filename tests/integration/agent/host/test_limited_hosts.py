@@ -14,6 +14,7 @@ import servers
 from daemons import Agent
 from limited_host import without
 from agent_support import TOP
+from oracle import no_sanitizer
 from preload import preload
 from vault import FakeVault
 
@@ -24,7 +25,7 @@ USER_RULE = 'allow { user = "@UID" }'
 SIGNAL_HOOK = 'on_change { signal = "TERM"  pid_file = "@/pid" }'
 SANDBOXED = ('template { contents = "{{ file `@/box/in` }}"  destination = "@/out"\n'
              '  sandbox_path = "@/box"  command = "echo >>@/runs" }\n')
-HIDES_PROC = [pytest.mark.root, pytest.mark.no_sanitizer("the sanitizers need /proc")]
+HIDES_PROC = [pytest.mark.root, no_sanitizer("the sanitizers need /proc")]
 NO_PROC = pytest.param("proc", marks=HIDES_PROC)
 
 
@@ -65,7 +66,7 @@ def status_on(port, path, method="GET"):
 
 @pytest.mark.parametrize("missing", [
     "nothing", "sock_diag", "netlink", "inotify", "threads", "new_kernel", NO_PROC,
-    pytest.param("prctl", marks=pytest.mark.no_sanitizer("the leak checker needs prctl")),
+    pytest.param("prctl", marks=no_sanitizer("the leak checker needs prctl")),
     pytest.param("new_sandbox", marks=pytest.mark.quick),
     pytest.param("netlink+prctl+inotify+new_sandbox+proc", marks=HIDES_PROC),
 ])
@@ -103,7 +104,7 @@ def test_user_rule_on_a_port_needs_sock_diag(agent, missing, status):
     assert agent.ask("GET", "secrets/info").status == 200
 
 
-@pytest.mark.no_sanitizer("a library is preloaded")
+@no_sanitizer("a library is preloaded")
 @pytest.mark.parametrize("rule", [USER_RULE, f'allow {{ group = "{os.getegid()}" }}'], ids=["user", "group"])
 def test_unidentified_caller_matches_no_rule(agent, rule):
     gvisor = {"LD_PRELOAD": preload("own_peer")}
@@ -115,7 +116,7 @@ def test_unidentified_caller_matches_no_rule(agent, rule):
         agent.stop()
 
 
-@pytest.mark.no_sanitizer("a library is preloaded")
+@no_sanitizer("a library is preloaded")
 def test_unidentified_caller_may_use_an_open_proxy(agent):
     gvisor = {"LD_PRELOAD": preload("own_peer")}
     assert agent.configure(SOCKET + OPEN_PROXY + secret("")).run("-check", env=gvisor) == 0
@@ -165,7 +166,7 @@ def test_pid_file_names_only_a_process_of_its_owner(agent, application, missing)
     assert application.wait(60) == -signal.SIGTERM
 
 
-@pytest.mark.no_sanitizer("a sanitized agent stays dumpable")
+@no_sanitizer("a sanitized agent stays dumpable")
 def test_runner_writes_no_core_file_without_prctl(agent):
     agent.prefix += ["sh", "-c", 'ulimit -Sc "$(ulimit -Hc)" && exec "$@"', "sh", *without("prctl")]
     agent.configure('template { contents = "x"  destination = "@/out"  command = "grep core /proc/$PPID/limits >@/limit" }')

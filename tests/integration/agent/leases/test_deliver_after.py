@@ -68,7 +68,7 @@ def users_during_rotation(pool, read_user):
 
 
 @pytest.mark.slow
-@pytest.mark.real_time
+@pytest.mark.ci
 def test_lagging_replica_refuses_no_delivered_user(pg_pool, login):
     pg_pool.start_agent(f"{FILE}\n{DELAY}", grace="1s")
     seen = users_during_rotation(pg_pool, lambda: user_from_file(pg_pool, login))
@@ -95,7 +95,7 @@ def relayed_server(pool, login):
 
 
 @pytest.mark.slow
-@pytest.mark.real_time
+@pytest.mark.ci
 def test_overlap_starts_its_new_process_only_after_the_wait(pg_pool, login):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     pg_pool.start_agent(DELAY)

@@ -80,7 +80,7 @@ def test_sigusr1_replaces_without_reading_the_configuration(stand):
 
 
 @pytest.mark.fault(27)
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_bad_configuration_is_refused_as_a_whole(stand):
     """By SIGHUP and by reload: nothing changes, nothing is replaced; log, status and the answer say so."""
     stand.provision(**CALM).start_agent()
@@ -142,7 +142,7 @@ def test_a_reload_tells_what_waits_for_a_restart(stand):
     assert versions(stand) == before
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_removed_secret_is_lost_unlinked_and_revoked(stand):
     """Its readers are told, its files go at once, its lease after g; the others are not touched."""
     stand.provision(**CALM)
@@ -234,7 +234,7 @@ def test_on_stop_keep_leaves_lease_token_and_files(stand):
 
 
 @pytest.mark.fault(27)
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_on_stop_revoke_leaves_nothing(stand):
     """Streams are told, files unlinked, token and lease revoked, the state removed; the next start is a new life."""
     stand.provision(**CALM)

@@ -44,7 +44,7 @@ def test_one_of_two_apps_is_stopped_during_a_replacement(stand):
         assert status_of(stand.agent, "db")["held_by"] == []
 
 
-@pytest.mark.real_time("it counts retries with random jitter")
+@pytest.mark.ci("it counts retries with random jitter")
 def test_one_forbidden_secret_among_ten(stand):
     """Nine are untouched for longer than their TTL; the tenth is tried slowly, and the token is asked once in 10 s."""
     stand.provision(**SHORT)

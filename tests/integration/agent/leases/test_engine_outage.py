@@ -74,7 +74,7 @@ def test_sealed_for_longer_than_half_a_lease_and_beyond_the_end_of_another(stand
 
 
 @pytest.mark.fault(3)
-@pytest.mark.real_time("the server must restart before a lease of 30 s expires")
+@pytest.mark.ci("the server must restart before a lease of 30 s expires")
 def test_openbao_restarted(stand):
     """No login, no lease, no failed request; and the agent is not asked to be patient for long."""
     stand.start({"default_ttl": "30s", "max_ttl": "1h", "quota": False}, refresh="1s")

@@ -41,8 +41,7 @@ def test_killed_fifty_times_with_a_lease_of_an_hour(stand):
 
 
 @pytest.mark.fault(26)
-@pytest.mark.slow
-@pytest.mark.alone  # A request for credentials must fit between two kills, which needs an idle machine.
+@pytest.mark.slow(alone=True)  # A request for credentials must fit between two kills, which needs an idle machine.
 def test_killed_fifty_times_with_a_role_of_10_s_and_30_s(stand):
     """No login; leases: those that were due, and at most one more for a kill between Vault's answer and the saving."""
     stand.start({"default_ttl": "10s", "max_ttl": "30s", "quota": False})
@@ -55,7 +54,7 @@ def test_killed_fifty_times_with_a_role_of_10_s_and_30_s(stand):
     assert 1 <= made.leases() <= due + 1, f"{made.leases()} leases, {due} due"
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_stop_and_start_adopts_everything(stand):
     """Five times SIGTERM and start, the last with another configuration for other secrets: 0 logins, 0 leases."""
     stand.start(CALM)
@@ -77,8 +76,7 @@ def test_stop_and_start_adopts_everything(stand):
     assert stand.secret("more")["data"] == stand.dbinfo()
 
 
-@pytest.mark.smoke
-@pytest.mark.real_time("the second lease lasts 10 s")
+@pytest.mark.ci("the second lease lasts 10 s")
 def test_what_ended_while_nobody_was_there_is_not_served(stand):
     """Down for longer than the lease: one new lease under the saved token, and no login."""
     stand.provision(default_ttl="10s", max_ttl="10s", quota=False).start_agent()
@@ -198,7 +196,7 @@ def damage(agent, name):
         f.truncate()
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_damaged_file_of_the_state_is_set_aside_alone(stand):
     """A secret's file: that secret is minted anew. The tokens' file: one login, and leases are replaced under it."""
     stand.start(CALM, wrapped=False, grace="2s")

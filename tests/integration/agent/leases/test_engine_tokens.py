@@ -45,7 +45,7 @@ def test_leases_revoked_by_prefix(stand):
     assert (after["dbinfo"], after["tls"]) == (before["dbinfo"], before["tls"])
 
 
-@pytest.mark.real_time("it limits the recovery time")
+@pytest.mark.ci("it limits the recovery time")
 def test_a_database_user_dropped_by_hand(stand):
     """Vault does not notice, the lease lives on: the app's second word is enough."""
     start_app_that_waits(stand)
@@ -68,8 +68,7 @@ def test_a_revocation_that_nobody_reports_is_noticed(stand):
 
 
 @pytest.mark.fault(5)
-@pytest.mark.smoke
-@pytest.mark.real_time("it limits the recovery time")
+@pytest.mark.ci("it limits the recovery time")
 def test_the_token_revoked(stand):
     """Its lease dies with it: one login, one lease, no failed request; the certificate keeps its version."""
     start_app_that_waits(stand)
@@ -232,7 +231,7 @@ def test_a_token_that_may_not_look_itself_up(stand):
     assert (made.logins(), made.leases()) == (1, 1)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_swapped_wrapping_token_is_not_unwrapped_and_what_is_kept_stays_good(stand):
     """It was made for something else: said, dropped, no login counted as refused; the kept secret-id still logs in."""
     stand.provision(**CALM).start_agent()

@@ -32,8 +32,7 @@ def token_file(stand, top_extra=""):
     return agent
 
 
-@pytest.mark.smoke
-@pytest.mark.real_time("the first token lasts 20 s")
+@pytest.mark.ci("the first token lasts 20 s")
 def test_a_token_that_somebody_else_made_is_never_revoked(stand):
     """Neither when the file holds another, nor at the end; the leases made under it are ours, and go."""
     agent = token_file(stand, 'on_stop = "revoke"')

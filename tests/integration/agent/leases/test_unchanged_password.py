@@ -56,7 +56,7 @@ def test_copy_in_kv_is_not_a_static_role(scene):
     assert "password_changed_at" not in scene.status_of("db") and rotate(scene, "db").returncode == 0
 
 
-@pytest.mark.nightly
+@pytest.mark.slow
 def test_playbook_fails_by_the_same_rule(scene, tmp_path):
     """tests/deploy/ansible runs the playbook over SSH, with a real static role."""
     program = shutil.which("ansible-playbook") or BUILD / "ansible-lint/bin/ansible-playbook"

@@ -388,7 +388,7 @@ def test_check_contacts_nothing(agent, aws):
     assert aws.paths == []
 
 
-@pytest.mark.real_time("the metadata request times out after 5 s")
+@pytest.mark.ci("the metadata request times out after 5 s")
 def test_agent_responds_and_stops_while_the_metadata_service_hangs(agent, aws):
     aws.overrides[TOKEN_PATH] = threading.Event()
     agent.launch().process.wait_for("the token request", lambda: aws.paths)

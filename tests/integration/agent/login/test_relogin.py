@@ -44,7 +44,7 @@ def test_relogin_applies_a_new_policy_and_a_refusal_keeps_the_token(stand):
     assert accessor(stand) == second and agent.status()["token"]["error"] == ""
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_login_completes_after_the_client_disconnects(stand):
     method, agent, _ = make(stand, lasting(UserPass))
     method.put(agent, method.good())

@@ -64,8 +64,7 @@ def test_the_example_consumer_swaps_and_acknowledges(stand):
         consumer.stop(signal.SIGKILL)
 
 
-@pytest.mark.smoke
-@pytest.mark.real_time("it needs a minimum number of queries")
+@pytest.mark.ci("it needs a minimum number of queries")
 def test_the_minimal_program_lives_on_a_rotating_login(stand):
     """Three sessions of 160 lines of C, under the sanitizers: rotations and a killed agent cost them no query."""
     agent = stand.provision(**CALM).start_agent(mint_burst=12, grace="5m")

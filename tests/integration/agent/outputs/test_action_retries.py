@@ -78,7 +78,7 @@ def test_retried_signal_spares_only_a_program_that_started_later(make_agent, sta
         assert agent.wait_file("app.log", 2 + is_signalled)[1:] == ["reloaded"] * (1 + is_signalled)
 
 
-@pytest.mark.real_time("the status must be read during a wait of nine seconds")
+@pytest.mark.ci("the status must be read during a wait of nine seconds")
 @pytest.mark.parametrize("mode", ["", "agent"], ids=["native", "compatible"])
 def test_reload_retries_a_command_that_timed_out_without_a_rotation(make_agent, mode):
     agent = make_agent('command = "echo run >>@/runs; test -e @/repaired || sleep 60"\n command_timeout = "3s"', mode).start()

@@ -426,7 +426,7 @@ def test_the_lowest_renew_at_applies_to_a_shared_certificate(agent):
     wait_for_replacement_at(agent, 0.475, 0.5)
 
 
-@pytest.mark.real_time("the certificate lasts 20 s")
+@pytest.mark.ci("the certificate lasts 20 s")
 def test_a_certificate_is_replaced_at_renew_at(agent):
     configure(agent, certificate("`common_name=a.test` `ttl=20s`"), "renew_at = 0.1").start()
     first = status_of_secret(agent)

@@ -36,7 +36,7 @@ def results(scratch, servers):
     return cases.run_all(cases.names(), scratch, servers[0].vault())
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 @pytest.mark.parametrize("name", cases.names())
 def test_template_case(results, name):
     assert not results[name], "\n".join(results[name])

@@ -120,7 +120,7 @@ def test_a_login_that_vault_refuses_is_told_and_does_not_hammer(stand):
 
 # The socket
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_secret_has_the_documented_shape(stand, agent):
     answer = stand.app_peer.ask(agent.socket, "GET", "/agent/v1/secrets/db?consumer=a")
     body = answer.json()
@@ -161,7 +161,7 @@ def test_after_waits_for_another_version(stand, agent):
     assert (other.status, other.json()["version"]) == (200, version)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_watch_tells_of_each_new_version(stand, agent):
     watch = stand.watch("db", "tls")
     first = watch.wait_for_version("db", 1)

@@ -79,7 +79,7 @@ def missing(wanted, text):
     return {name: found.get(name) for name, what in wanted.items() if found.get(name) != {what}}
 
 
-@pytest.mark.real_time("the leases last 5 s")
+@pytest.mark.ci("the leases last 5 s")
 def test_each_metric_has_its_name_type_and_labels(stand):
     stand.start({"default_ttl": "5s", "max_ttl": "10s"})
     stand.app.add("counted")

@@ -9,6 +9,7 @@ import pytest
 
 import provision
 from lease_support import accessor, block
+from oracle import no_sanitizer
 from servers import wait_until
 from stand import Peer
 from secret_search import agents_token, helper_of, memory, read_bytes, saved_secret_id, what_is_left
@@ -172,8 +173,7 @@ def test_root_needs_a_rule_like_anybody_else(stand):
     assert stand.agent.ask("GET", "/agent/v1/status").status == 200
 
 
-@pytest.mark.smoke
-@pytest.mark.real_time("the leases last 4 s")
+@pytest.mark.ci("the leases last 4 s")
 def test_no_secret_in_log(stand):
     """At the most talkative level, through minting, rotation, a wrapped login and a reject: not one secret stands in a log."""
     note = provision.random_password()
@@ -210,7 +210,7 @@ def test_no_secret_in_log(stand):
 
 
 @pytest.mark.root
-@pytest.mark.no_sanitizer("its leak checker must trace the process")
+@no_sanitizer("its leak checker must trace the process")
 @pytest.mark.quick
 def test_the_agent_leaves_no_core_and_is_not_dumpable(stand):
     """Nor does the app."""

@@ -9,7 +9,7 @@ from servers import is_vault
 from test_vault_engines import s  # noqa: F401
 
 pytestmark = pytest.mark.vault
-ONLY_OPENBAO = [pytest.mark.openbao, pytest.mark.skipif(is_vault(), reason="only OpenBao has pagination_limit")]
+ONLY_OPENBAO = [pytest.mark.skipif(is_vault(), reason="only OpenBao has pagination_limit")]
 
 
 def rule(path, capability, constraint=""):
