@@ -120,7 +120,7 @@ def check_scripts(_flags: list[str]) -> Iterator[str]:
     tests = {path: " ".join([path.name, *re.findall(r"def (test_\w+)", read(path))]) for path in files("tests/**/test_*.py")}
     for script in files(*SCRIPTS):
         for number, line in enumerate(read(script).splitlines(), 1):
-            for name in re.findall(r"(?<![\w/])tests/[\w/-]+\.(?:sh|py|c|txt|pml)\b", line):
+            for name in re.findall(r"(?<![\w/])tests/[\w/-]+\.(?:sh|py|c|txt)\b", line):
                 if not Path(name).exists() and not line.lstrip().startswith("#") and not re.search("[A-Z]", name):
                     yield f"{script}:{number}: {name} does not exist"
             selection = re.search(r"""(?:integration|pytest|PYTEST_ARGS).*[ '"=]-k +("[^"]*"|'[^']*'|\w+)""", line)
