@@ -131,22 +131,15 @@ class Bench:
         return files
 
     def _peers(self):
-        vault = {"VAULT_ADDR": self.bao.address, "VAULT_CACERT": self.bao.ca_file, "VAULT_TOKEN": self.bao.vault().token,
-                 "VAULT_ROLE": self.names.database_role, "VAULT_MOUNT": self.names.database_mount}
-        place = os.path.join(self.folder, "peers")
-        wanted = [peers.Axum(place), peers.Go(place), peers.FastApi(place), peers.Flask(place),
-                  peers.FlaskSample(place, vault)]
+        peer = peers.Axum(os.path.join(self.folder, "peers"))
         self.peers = []
-        for peer in wanted:
-            if self.plan.only and peer.name not in self.plan.only:
-                continue
-            say(f"installing {peer.label} ...")
-            try:
-                self.versions[peer.label] = peer.install()
-                self.peers.append(peer)
-            except peers.Missing as e:
-                self.skipped.append(f"{peer.label}: {e}")
-                say(f"SKIPPED {peer.label}: {e}")
+        say(f"installing {peer.label} ...")
+        try:
+            self.versions[peer.label] = peer.install()
+            self.peers.append(peer)
+        except peers.Missing as e:
+            self.skipped.append(f"{peer.label}: {e}")
+            say(f"SKIPPED {peer.label}: {e}")
 
     def _start_peers(self):
         for peer in self.peers:
@@ -213,8 +206,6 @@ class Bench:
                 whom = [w for w in (self.static, self.nginx, self.nginx_file) if w] + whom
             # Who goes first changes from round to round.
             for who in whom[number % len(whom):] + whom[:number % len(whom)]:
-                if who.name == "flask-sample" and (mode == "mix" or connections == 128):
-                    continue
                 self._wrk(f"{mode} {connections}", who, mode, connections)
         for threads in (2, 8):
             for what in ("list", "insert"):
@@ -226,7 +217,7 @@ class Bench:
             self.results.add("raw batch", f"{rows} rows", per_second=done["per_second"] * rows)
 
     def round_of_tls(self, number):
-        whom = [w for w in (self.notesd, *self.running, self.nginx) if w and w.name != "flask-sample"]
+        whom = [w for w in (self.notesd, *self.running, self.nginx) if w]
         for who in whom[number % len(whom):] + whom[:number % len(whom)]:
             if who is not self.nginx:
                 self._wrk("list 32", who, "list", 32)

@@ -4,10 +4,10 @@ bench.py [app] [agent] [templates] [certificates] [fetch] [delivery] [consumers]
          [go] [restarts] [recovery] [relay] [image] [previous] [instructions] [wait] [cost]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
-BENCH_ROUNDS=5 BENCH_SECONDS=3 BENCH_ONLY=go,axum    what they say; the proxy's and the relay's throughput has at least
+BENCH_ROUNDS=5 BENCH_SECONDS=3    what they say; the proxy's and the relay's throughput has at least
                            that many rounds, each of 10 s
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
-DB=mysql|PATH              runs MySQL; without the app part, whose peers use MariaDB's INSERT ... RETURNING
+DB=mysql|PATH              runs MySQL; without the app part, whose peer uses MariaDB's INSERT ... RETURNING
 
 Each part appends its measurements to build/bench/PART.jsonl as it takes them. When it ends, it prints its tables and writes
 PART.md and PART.json. A part that fails does not stop the others. goals.md has the goals of all parts of the run.
@@ -66,7 +66,6 @@ class Plan:
     million_requests: int = 1_000_000
     million_rotations: int = 100
     quick: bool = False
-    only: tuple = ()
 
 
 def plan():
@@ -77,7 +76,6 @@ def plan():
         text = os.environ.get(f"BENCH_{name.upper()}")
         if text:
             setattr(made, name, max(1, int(text)))
-    made.only = tuple(filter(None, os.environ.get("BENCH_ONLY", "").split(",")))
     return made
 
 
@@ -93,7 +91,6 @@ def app(a_plan):
     made = report.AppReport(done)
     text = f"{machine()}. {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}.\n\n{made.text()}"
     report.write(FOLDER, "app.md", text)
-    report.write(FOLDER, "app.svg", report.svg(made))
     report.write_json(FOLDER, "app.json", machine=machine(), versions=done.versions, skipped=done.skipped,
                       results=done.results.as_list())
     return text, made.targets()
@@ -141,7 +138,7 @@ def main():
         print(__doc__, file=sys.stderr)
         return 2
     if is_mysql() and "app" in wanted:
-        print("bench: the app part needs MariaDB, because the peers use INSERT ... RETURNING; it is left out", file=sys.stderr)
+        print("bench: the app part needs MariaDB, because its peer uses INSERT ... RETURNING; it is left out", file=sys.stderr)
         wanted.remove("app")
         if not wanted:
             return 2

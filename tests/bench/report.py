@@ -77,7 +77,7 @@ class AppReport:
         self.bench, self.results = bench, bench.results
         self.everyone = bench.everyone()
         self.labels = {w.name: w.label for w in self.everyone}
-        self.peers = [w.name for w in self.everyone if w.name not in ("notesd", "flask-sample")]
+        self.peers = [w.name for w in self.everyone if w.name != "notesd"]
 
     def value(self, cell, who, what="per_second"):
         return self.results.value(cell, who, what)
@@ -229,38 +229,6 @@ class AppReport:
             if cell != "handshakes":  # those ask for what is not there
                 bad[who] = bad.get(who, 0) + sum(r.get("bad_status", 0) + r.get("errors", 0) for r in runs)
         return bad
-
-
-# --- the picture ---
-
-COLOURS = {"notesd": "#1f6feb", "axum": "#b7410e", "go": "#00838f", "fastapi": "#2e7d32", "flask": "#7b1fa2",
-           "flask-sample": "#8d6e63"}
-WIDTH, LEFT, BAR, GAP, GROUP = 900, 350, 18, 4, 34
-
-
-def svg(report):
-    """Bars for list, insert and mix at 32 connections; readable on light and dark."""
-    out, y = [], 56
-    for mode, label in LOOPS:
-        cell = f"{mode} 32"
-        shown = [(w, report.value(cell, w.name)) for w in report.everyone if report.value(cell, w.name)]
-        most = max(v for _, v in shown)
-        out.append(f'<text x="16" y="{y}" class="h">{label}, 32 connections: requests per second</text>')
-        y += 12
-        for w, value in shown:
-            width = max(2, value / most * (WIDTH - LEFT - 90))
-            out.append(f'<text x="{LEFT - 8}" y="{y + 14}" text-anchor="end">{w.label}</text>'
-                       f'<rect x="{LEFT}" y="{y}" width="{width:.0f}" height="{BAR}" rx="2" fill="{COLOURS[w.name]}"/>'
-                       f'<text x="{LEFT + width + 6:.0f}" y="{y + 14}">{number(value)}</text>')
-            y += BAR + GAP
-        y += GROUP
-    head = (f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {y}" width="{WIDTH}" height="{y}" role="img" '
-            'aria-labelledby="t"><title id="t">notesd and its peers: requests per second</title><style>'
-            'text{font:13px sans-serif;fill:#333}.h{font-weight:bold;font-size:14px}.b{fill:#fff}'
-            '@media(prefers-color-scheme:dark){text{fill:#ddd}.b{fill:#16181d}}</style>'
-            f'<rect class="b" width="{WIDTH}" height="{y}"/>'
-            '<text x="16" y="26" class="h">The same notes service, the same database, the same machine</text>')
-    return head + "".join(out) + "</svg>\n"
 
 
 def write(folder, name, text):
