@@ -61,7 +61,7 @@ def check_mutants(_flags: list[str]) -> Iterator[str]:
     """Each mutant patch applies, and the tests that must catch it exist."""
     for patch in mutants.all_patches():
         if mutants.apply(patch, "--dry-run").returncode != 0:
-            yield f"{patch} no longer applies; refresh it, then run: make mutants MUTANTS={patch}"
+            yield f"{patch} no longer applies; delete it, or refresh it if it guards a security promise"
         if not mutants.catchers(patch)[0]:
             yield f"{patch}: the test program or rule in its name has no tests"
 
