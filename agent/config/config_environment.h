@@ -14,6 +14,9 @@ struct secret;
  */
 const char *config_variable(const char *name, const char **ret_full);
 
+/* Return: new: the text without surrounding white space, as Vault Agent reads its log settings. */
+char *config_trim(const char *text);
+
 /* Returns the borrowed proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY select for url, as in a Go program; or NULL. */
 const char *config_environment_proxy(const char *url);
 
