@@ -63,7 +63,7 @@ def leases(vault):
 @pytest.mark.parametrize("words", [[], ["agent"], ["proxy"]], ids=["native", "agent", "proxy"])
 @pytest.mark.parametrize("block", [SECRET, 'log_level = "${env.WHO}"\n',
                                    'listener "unix" { address = "@/b" socket_group = "${env.WHO}" }\n'],
-                         ids=["allow", "lenient", "restriction"])
+                         ids=["allow", "setting", "restriction"])
 def test_unset_variable_fails_every_command(agent, vault, words, block):
     agent.configure(block + LISTENER + TEMPLATE).words = words
     line = agent.config_file.read_text().partition("${env.WHO}")[0].count("\n") + 1

@@ -103,8 +103,10 @@ def test_damaged_proxy_block_forwards_nothing_until_it_is_corrected(agent, vault
     assert (status_of(agent, KV), status_of(agent, "kv/other")) == (200, 403)
 
 
-def test_proxy_block_inside_api_proxy_grants_only_what_it_says(agent):
+def test_proxy_block_inside_api_proxy_grants_nothing_until_it_is_moved(agent):
     start_degraded(agent, FORCE.replace("}", PROXY + "}"), "move or remove it")
+    assert (status_of(agent, KV), status_of(agent, "kv/other")) == (403, 403)
+    correct(agent, FORCE + PROXY)
     assert (status_of(agent, KV), status_of(agent, "kv/other")) == (200, 403)
 
 
