@@ -89,9 +89,6 @@ unsigned lookalike_column(const char *text, const char *at)
 
         for (; line > text && line[-1] != '\n'; line--)
                 column += ((unsigned char)line[-1] & 0xC0) != 0x80;
-        /* Editors do not show a byte order mark at the start of a file. */
-        if (line == text && at - text >= 3 && memcmp(text, "\xEF\xBB\xBF", 3) == 0)
-                column--;
         return column;
 }
 

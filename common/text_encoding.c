@@ -1,47 +1,35 @@
-/* common/text_encoding.c: detects byte order marks and UTF-16. */
+/* common/text_encoding.c: turns the bytes of a file that a user wrote into text. */
 #include "common/text_encoding.h"
 
+#include <stdio.h>
 #include <string.h>
 
-/* Editors and shells of other systems leave such marks in front, or write two bytes a letter. */
-bool text_encoding_is_marked(const char *text, size_t len)
-{
-        return (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) ||
-               (len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0));
-}
+#include "common/utf8.h"
 
-const char *text_encoding_wide(const char *text, size_t len)
-{
-        if (len < 4)
-                return NULL;
-        if ((text[0] && !text[2] && !text[3]) || (!text[0] && !text[1] && text[3]))
-                return "UTF-32";
-        if (memcmp(text, "\xFF\xFE", 2) == 0 || memcmp(text, "\xFE\xFF", 2) == 0)
-                return "UTF-16";
-        if ((text[0] && !text[1] && text[2] && !text[3]) || (!text[0] && text[1] && !text[2] && text[3]))
-                return "UTF-16";
-        return NULL;
-}
+#define UTF8_BOM "\xef\xbb\xbf"
 
-const char *text_encoding_problem(const char *bytes, size_t len)
+struct file_text text_encoding_read(const char *bytes, size_t len)
 {
-        const char *wide = text_encoding_wide(bytes, len);
+        struct file_text text = {.start = bytes, .len = len};
+        unsigned line = 1, column = 1;
 
-        if (text_encoding_is_marked(bytes, len))
-                return bytes[0] == '\xef' ? "begins with a byte order mark; save it as ASCII or UTF-8 without one"
-                                          : "is UTF-16 and begins with a byte order mark; save it as ASCII or UTF-8 "
-                                            "without one";
-        if (wide && strcmp(wide, "UTF-16") == 0)
-                return "is UTF-16; save it as ASCII or UTF-8";
-        return NULL;
-}
+        if (len >= strlen(UTF8_BOM) && memcmp(bytes, UTF8_BOM, strlen(UTF8_BOM)) == 0) {
+                text.start += strlen(UTF8_BOM);
+                text.len -= strlen(UTF8_BOM);
+        }
+        for (size_t i = 0, size; i < text.len; i += size) {
+                char c = text.start[i];
 
-size_t text_encoding_mark_len(const char *bytes, size_t len)
-{
-        return len >= strlen(UTF8_BOM) && memcmp(bytes, UTF8_BOM, strlen(UTF8_BOM)) == 0 ? strlen(UTF8_BOM) : 0;
-}
-
-const char *text_encoding_pem_problem(const char *bytes, size_t len)
-{
-        return text_encoding_mark_len(bytes, len) > 0 ? NULL : text_encoding_problem(bytes, len);
+                size = utf8_one(text.start + i, text.len - i);
+                if (size == 0 || c == '\0') {
+                        text.error_line = line;
+                        (void)snprintf(text.error, sizeof(text.error),
+                                       "is not UTF-8 text (%s byte at line %u, column %u); save it as UTF-8",
+                                       c == '\0' ? "a NUL" : "an invalid", line, column);
+                        break;
+                }
+                line += c == '\n';
+                column = c == '\n' ? 1 : column + 1;
+        }
+        return text;
 }

@@ -15,25 +15,8 @@
 #include "common/utf8.h"
 
 #define CREDENTIAL_MAX ((size_t)16 << 10)
-#define NOT_UTF8       UINT32_MAX
 
 static char removed_path[PATH_MAX];
-
-/* Returns the code point at p, or NOT_UTF8, and the number of bytes that it takes. */
-static uint32_t decode(const char *p, const char *end, size_t *ret_len)
-{
-        size_t len = (unsigned char)*p < 0x80 ? 1 : utf8_one(p, (size_t)(end - p));
-        uint32_t c = (unsigned char)*p;
-
-        *ret_len = len > 0 ? len : 1;
-        if (len == 0)
-                return NOT_UTF8;
-        if (len > 1)
-                c &= 0xFFU >> (len + 1);
-        for (size_t i = 1; i < len; i++)
-                c = c << 6 | ((unsigned char)p[i] & 0x3FU);
-        return c;
-}
 
 static bool is_unicode_space(uint32_t c)
 {
@@ -45,29 +28,29 @@ static bool is_trimmed(uint32_t c, enum credential_kind kind)
         return c == '\r' || c == '\n' || (kind == CREDENTIAL_TOKEN && (c == ' ' || c == '\t' || is_unicode_space(c)));
 }
 
-static void trim(const char **start, const char **end, enum credential_kind kind)
+/* Returns the text without the white space around it. */
+static struct file_text trim(const struct file_text *file, enum credential_kind kind)
 {
-        const char *last;
+        const char *end = file->start + file->len;
+        struct file_text value = {0};
         size_t len;
 
-        while (*start < *end && is_trimmed(decode(*start, *end, &len), kind))
-                *start += len;
-        last = *start;
-        for (const char *p = *start; p < *end; p += len)
-                if (!is_trimmed(decode(p, *end, &len), kind))
-                        last = p + len;
-        *end = last;
+        for (const char *p = file->start; p < end; p += len) {
+                len = utf8_one(p, (size_t)(end - p));
+                if (is_trimmed(utf8_read(p, len), kind))
+                        continue;
+                if (!value.start)
+                        value.start = p;
+                value.len = (size_t)(p + len - value.start);
+        }
+        return value;
 }
 
 /* Names a character that is not part of a credential but was copied along with it. Returns NULL for any other. */
 static const char *refused_character(uint32_t c, enum credential_kind kind, bool is_at_edge)
 {
-        if (c == NOT_UTF8)
-                return "a byte that is not UTF-8";
         if (c == '\n' || c == '\r' || c == 0x85 || c == 0x2028 || c == 0x2029)
                 return "a line break";
-        if (c == 0)
-                return "a NUL byte";
         if ((c < 0x20 && !(c == '\t' && kind == CREDENTIAL_PASSWORD)) || (c >= 0x7f && c < 0xa0))
                 return "a control character";
         if (c == 0x200b || c == 0x2060)
@@ -93,9 +76,12 @@ static int check_characters(const char *file, const char *start, const char *end
         size_t line = 1, column = 1, len;
 
         for (const char *p = file; p < end; p += len) {
-                uint32_t c = decode(p, end, &len);
-                const char *name = p < start ? NULL : refused_character(c, kind, p == start || p + len == end);
+                const char *name;
+                uint32_t c;
 
+                len = utf8_one(p, (size_t)(end - p));
+                c = utf8_read(p, len);
+                name = p < start ? NULL : refused_character(c, kind, p == start || p + len == end);
                 if (name) {
                         *ret_error = mem_printf("has %s at line %zu, column %zu; the file must contain only the "
                                                 "credential, as one line of plain text",
@@ -111,7 +97,7 @@ static int check_characters(const char *file, const char *start, const char *end
 static int read_value(const char *path, enum credential_kind kind, struct secret **ret_value, char **ret_error)
 {
         cleanup_secret struct secret *raw = NULL;
-        const char *file, *start, *end, *encoding;
+        struct file_text file, value;
         int r = secret_read_file(path, CREDENTIAL_MAX, &raw);
 
         if (r < 0) {
@@ -120,24 +106,19 @@ static int read_value(const char *path, enum credential_kind kind, struct secret
                                                        : strerror(-r));
                 return r;
         }
-        start = secret_bytes(raw);
-        end = start + secret_len(raw);
-        if (strncmp(start, UTF8_BOM, strlen(UTF8_BOM)) == 0)
-                start += strlen(UTF8_BOM);
-        file = start;
-        encoding = text_encoding_problem(start, (size_t)(end - start));
-        if (encoding) {
-                *ret_error = mem_strdup(encoding);
+        file = text_encoding_read(secret_bytes(raw), secret_len(raw));
+        if (file.error_line > 0) {
+                *ret_error = mem_strdup(file.error);
                 return -EILSEQ;
         }
-        trim(&start, &end, kind);
-        if (start == end) {
+        value = trim(&file, kind);
+        if (value.len == 0) {
                 *ret_error = mem_strdup("empty");
                 return -ENODATA;
         }
-        r = check_characters(file, start, end, kind, ret_error);
+        r = check_characters(file.start, value.start, value.start + value.len, kind, ret_error);
         if (r == 0)
-                *ret_value = secret_new_from(start, (size_t)(end - start));
+                *ret_value = secret_new_from(value.start, value.len);
         return r;
 }
 

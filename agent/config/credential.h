@@ -13,7 +13,7 @@ enum credential_kind {
 
 /*
  * Returns 0 and a new ret_value. Otherwise ret_error (new; the pointer may be NULL) names the cause without quoting the
- * file, and the result is -ENODATA if the file is empty, -EILSEQ if it has a byte order mark or is UTF-16, -EBADMSG if it
+ * file, and the result is -ENODATA if the file is empty, -EILSEQ if it is not UTF-8 text, -EBADMSG if it
  * has a control character, -ENOMSG if it has another character that is refused, -EMSGSIZE if it is too large, or -errno.
  */
 int credential_read(const char *path, enum credential_kind kind, struct secret **ret_value, char **ret_error);

@@ -10,7 +10,6 @@
 #include "agent/config/hcl_lex.h"
 #include "common/mem.h"
 #include "common/text_encoding.h"
-#include "common/utf8.h"
 
 #define LABELS_MAX 4
 #define HINTS_MAX  200                 /* finding a column reads the whole line, which may be the whole file */
@@ -329,36 +328,20 @@ static int parse_root(struct parser *p, struct hcl_node *root)
         return r;
 }
 
-static int check_text(struct parser *p, const char *text, size_t len)
+static int parse_text(struct parser *p, const char *bytes, size_t len)
 {
-        const char *encoding = text_encoding_wide(text, len);
-        unsigned line = 1;
+        struct file_text text;
+        int r;
 
         if (len > HCL_SIZE_MAX)
                 return fail(p, 1, "more than %zu bytes; split it over several files", HCL_SIZE_MAX);
-        if (encoding)
-                return fail(p, 1, "the file is encoded as %s, starting in column 1; save it as UTF-8", encoding);
-        for (size_t i = 0, size; i < len; i += size) {
-                size = text[i] ? utf8_one(text + i, len - i) : 0;
-                if (size == 0)
-                        return fail(p, line, "byte 0x%02X in column %u is not UTF-8 text; save the file as UTF-8",
-                                    (unsigned char)text[i], lookalike_column(text, text + i));
-                line += text[i] == '\n';
-        }
-        return 0;
-}
-
-/* Return: new, with line feeds, if carriage returns are the only line ends of the text; otherwise NULL. */
-static char *convert_cr_line_ends(const char *text, size_t len)
-{
-        char *copy;
-
-        if (len == 0 || memchr(text, '\n', len) || !memchr(text, '\r', len))
-                return NULL;
-        copy = mem_new(len + 1);
-        for (size_t i = 0; i < len; i++)
-                copy[i] = (char)(text[i] == '\r' ? '\n' : text[i]);
-        return copy;
+        text = text_encoding_read(bytes, len);
+        if (text.error_line > 0)
+                return fail(p, text.error_line, "the file %s", text.error);
+        hcl_lexer_start(&p->lx, text.start, text.len);
+        r = parse_root(p, p->tree->root);
+        hcl_lexer_done(&p->lx);
+        return r;
 }
 
 static int parse(bool is_lenient, const char *name, const char *text, size_t len, struct hcl_file **ret_file,
@@ -366,22 +349,12 @@ static int parse(bool is_lenient, const char *name, const char *text, size_t len
 {
         struct hcl_file *f = mem_new(sizeof(*f));
         struct parser p = {.allows_trailing_comma = is_lenient};
-        cleanup_free char *converted = convert_cr_line_ends(text, len);
         int r;
 
-        if (converted)
-                text = converted;
         f->name = mem_strdup(name);
         p.tree = f;
         f->root = node_new(&p, 1, NULL);
-        r = check_text(&p, text, len);
-        if (r == 0) {
-                hcl_lexer_start(&p.lx, text, len);
-                r = parse_root(&p, f->root);
-                f->hidden_line = p.lx.hidden_line;
-                f->hidden_column = p.lx.hidden_column;
-                hcl_lexer_done(&p.lx);
-        }
+        r = parse_text(&p, text, len);
         if (r < 0) {
                 hcl_file_free(f);
                 *ret_error = p.error;

@@ -26,7 +26,6 @@ struct hcl_node {
 struct hcl_file {
         char *name;
         struct hcl_node *root; /* an object */
-        unsigned hidden_line, hidden_column; /* the first bare carriage return behind which a comment hides text; 0: none */
         struct hcl_chunk *chunks; /* where the tree lies */
 };
 

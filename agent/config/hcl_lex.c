@@ -63,15 +63,13 @@ static bool blame(struct hcl_lexer *lx, const char *at)
  * @text: borrowed until then; valid UTF-8 without NUL
  * @len: bytes of @text
  *
- * A text whose first sign is "{" is JSON, as HCL 1 itself decides it; a byte order mark is skipped.
+ * A text whose first sign is "{" is JSON, as HCL 1 itself decides it.
  */
 void hcl_lexer_start(struct hcl_lexer *lx, const char *text, size_t len)
 {
         const char *first;
 
         *lx = (struct hcl_lexer){.start = text, .pos = text, .end = text + len, .line = 1, .token_line = 1};
-        if (has(lx, "\xef\xbb\xbf"))
-                lx->pos += 3;
         for (first = lx->pos; first < lx->end && strchr(" \t\r\n", *first); first++)
                 ;
         lx->is_json = first < lx->end && *first == '{';
@@ -86,8 +84,11 @@ void hcl_lexer_done(struct hcl_lexer *lx)
         buf_done(&lx->text);
 }
 
-/* As in HCL 1, only a line feed ends a comment, although an editor may show what follows a carriage return as a new line. */
-static void skip_line(struct hcl_lexer *lx)
+/*
+ * As in HCL 1, only a line feed ends a comment, although an editor may show what follows a carriage return as a new line.
+ * Such text is refused, because it may be a restriction.
+ */
+static bool skip_line(struct hcl_lexer *lx)
 {
         const char *cr = NULL;
 
@@ -95,13 +96,12 @@ static void skip_line(struct hcl_lexer *lx)
                 if (*lx->pos == '\r') {
                         cr = lx->pos;
                 } else if (cr && *lx->pos != ' ' && *lx->pos != '\t') {
-                        if (!lx->hidden_line && *lx->pos != '#' && !has(lx, "//")) {
-                                lx->hidden_line = lx->line;
-                                lx->hidden_column = lookalike_column(lx->start, cr);
-                        }
+                        if (*lx->pos != '#' && !has(lx, "//") && blame(lx, cr))
+                                return false;
                         cr = NULL;
                 }
         }
+        return true;
 }
 
 static bool skip_block_comment(struct hcl_lexer *lx)
@@ -128,7 +128,8 @@ static bool skip_blank(struct hcl_lexer *lx)
                 } else if (*lx->pos == ' ' || *lx->pos == '\t' || *lx->pos == '\r') {
                         lx->pos++;
                 } else if (!lx->is_json && (*lx->pos == '#' || has(lx, "//"))) {
-                        skip_line(lx);
+                        if (!skip_line(lx))
+                                return false;
                 } else if (!lx->is_json && has(lx, "/*")) {
                         if (!skip_block_comment(lx))
                                 return false;

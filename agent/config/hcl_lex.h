@@ -21,7 +21,6 @@ struct hcl_lexer { /* set up by hcl_lexer_start() */
         const char *start, *pos, *end;
         unsigned line; /* of pos */
         bool is_json;
-        unsigned hidden_line, hidden_column; /* as in struct hcl_file */
 
         enum hcl_token token;
         unsigned token_line;

@@ -8,7 +8,6 @@
 #include "common/mem.h"
 #include "common/secret.h"
 #include "common/text_encoding.h"
-#include "common/utf8.h"
 
 #define PASSWORD_MAX  4096
 #define DEFAULT_ALIAS "leasekeeper"
@@ -17,28 +16,24 @@ int format_read_password(const char *path, struct secret **ret, bool *ret_has_ma
 {
         cleanup_secret struct secret *file = NULL;
         int err = secret_read_file(path, PASSWORD_MAX, &file);
-        size_t mark_len, len;
-        const char *line;
-        bool has_nul;
+        struct file_text text;
+        size_t len;
 
         if (err < 0) {
                 *ret_error = mem_printf("reading password_file \"%s\" failed: %s", path, strerror(-err));
                 return err;
         }
-        mark_len = text_encoding_mark_len(secret_bytes(file), secret_len(file));
-        line = secret_bytes(file) + mark_len;
-        len = strcspn(line, "\r\n");
-        has_nul = line[len] == '\0' && mark_len + len < secret_len(file);
-        if (has_nul || !utf8_is_valid(line, len))
-                return format_refuse(ret_error,
-                                     mem_printf("password_file \"%s\" is not UTF-8 text; save it as UTF-8", path));
+        text = text_encoding_read(secret_bytes(file), secret_len(file));
+        if (text.error_line == 1) /* The other lines are not used. */
+                return format_refuse(ret_error, mem_printf("password_file \"%s\" %s", path, text.error));
+        len = strcspn(text.start, "\r\n");
         if (len == 0)
                 return format_refuse(
                         ret_error,
                         mem_printf("the first line of password_file \"%s\" is empty; write the password there", path));
-        *ret = secret_new_from(line, len);
+        *ret = secret_new_from(text.start, len);
         if (ret_has_mark)
-                *ret_has_mark = mark_len > 0;
+                *ret_has_mark = text.len < secret_len(file);
         return 0;
 }
 

@@ -10,7 +10,6 @@
 #include "agent/template/syntax.h"
 #include "common/array.h"
 #include "common/mem.h"
-#include "common/text_encoding.h"
 
 #define TREE_MAX ((size_t)256 * 1024 * 1024)
 
@@ -143,21 +142,6 @@ struct template *template_free(struct template *t)
         mem_free(t->defines);
         mem_free(t->calls);
         return mem_free(t);
-}
-
-const char *template_wrong_encoding(const struct template *t)
-{
-        const char *encoding = text_encoding_wide(t->source.p, t->source.len);
-        cleanup_free char *narrow = NULL;
-        size_t len = 0;
-
-        if (!encoding || text_find(t->source, t->left))
-                return NULL;
-        narrow = mem_new(t->source.len);
-        for (size_t i = 0; i < t->source.len; i++)
-                if (t->source.p[i] != '\0')
-                        narrow[len++] = t->source.p[i];
-        return text_find((struct text){narrow, len}, t->left) ? encoding : NULL;
 }
 
 const struct template_call *template_calls(struct template *t, size_t *ret_len)

@@ -38,9 +38,6 @@ struct template *template_parse(const struct template_source *src, struct templa
 struct template *template_free(struct template *t); /* takes NULL, returns NULL */
 void template_findings_done(struct template_findings *f);
 
-/* Return: "UTF-16" or "UTF-32" if that encoding hides the delimiters, so that the source is copied unrendered; otherwise NULL. */
-const char *template_wrong_encoding(const struct template *t);
-
 /* Does an entry of function_denylist match a function, either ours or one that only Vault Agent has? */
 bool template_denylist_entry_matches(const char *entry);
 

@@ -112,27 +112,27 @@ static int check_where(const json_t *data, char **ret_error)
         return 0;
 }
 
-/* The ca.pem that MySQL generates ends in a NUL byte. A NUL anywhere else would hide the certificates after it. */
 static int read_ca_cert(const json_t *data, const char **ret_pem, char **ret_error)
 {
         const json_t *value = json_object_get(data, "ca_cert");
-        const char *pem = json_string_value(value);
+        const char *pem = json_is_string(value) ? json_string_value(value) : "";
         size_t len = json_string_length(value);
+        struct file_text text;
 
         if (!is_given(data, "ca_cert"))
                 return 0;
-        if (pem && text_encoding_is_marked(pem, len))
-                return refuse(ret_error, "\"ca_cert\" begins with a byte order mark: save it as ASCII or UTF-8 "
-                                         "without one");
+        /* The ca.pem that MySQL generates ends in a NUL byte. A NUL anywhere else would hide the certificates after it. */
+        while (len > 0 && (pem[len - 1] == '\0' || isspace((unsigned char)pem[len - 1])))
+                len--;
+        text = text_encoding_read(pem, len);
+        if (text.error_line > 0) {
+                *ret_error = mem_printf("\"ca_cert\" %s", text.error);
+                return -EINVAL;
+        }
         /* Without this check a typo would mean an unprotected connection. */
-        if (!pem || !strstr(pem, "-----BEGIN CERTIFICATE-----"))
+        if (!strstr(text.start, "-----BEGIN CERTIFICATE-----"))
                 return refuse(ret_error, "\"ca_cert\" must be a certificate in PEM format");
-        for (size_t i = strlen(pem); i < len; i++)
-                if (pem[i] != '\0' && !isspace((unsigned char)pem[i]))
-                        return refuse(
-                                ret_error,
-                                "\"ca_cert\" has a NUL byte before its end; remove it, for example with tr -d '\\000'");
-        *ret_pem = pem;
+        *ret_pem = text.start;
         return 0;
 }
 

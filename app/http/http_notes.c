@@ -212,6 +212,7 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
                    *encoding = http_request_header(req, "Content-Encoding");
         const char *text, *member;
         char error[160];
+        struct file_text body;
         const char *bytes;
         json_t *value;
         size_t len;
@@ -231,14 +232,12 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
         }
         bytes = http_request_body(req, &len);
         /* Windows programs start UTF-8 files with a byte order mark, which a parser may ignore (RFC 8259, 8.1). */
-        if (len >= 3 && memcmp(bytes, "\xef\xbb\xbf", 3) == 0) {
-                bytes += 3;
-                len -= 3;
-        } else if (text_encoding_is_marked(bytes, len) || (len >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0'))) {
-                *ret_fault = mem_strdup("The body is encoded as UTF-16 or UTF-32; send it as UTF-8.");
+        body = text_encoding_read(bytes, len);
+        if (body.error_line > 0) {
+                *ret_fault = mem_strdup("The body is not UTF-8 text; send it as UTF-8.");
                 return 400;
         }
-        *ret_body = json_read(bytes, len, error, sizeof(error));
+        *ret_body = json_read(body.start, body.len, error, sizeof(error));
         if (!*ret_body) {
                 *ret_fault = mem_printf("The JSON body was rejected: %s.", error);
                 return 400;

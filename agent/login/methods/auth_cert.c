@@ -11,6 +11,7 @@
 #include "common/text_encoding.h"
 
 #define PEM_MAX    ((size_t)64 << 10)
+#define PEM_BEGIN  "-----BEGIN "
 #define CERT_BEGIN "-----BEGIN CERTIFICATE-----"
 #define CERT_END   "-----END CERTIFICATE-----"
 
@@ -40,19 +41,25 @@ static char *first_certificate(const struct secret *pem)
         return end ? mem_strndup(begin, (size_t)(end - begin) + strlen(CERT_END)) : mem_strdup("");
 }
 
+/* OpenSSL skips a byte order mark only at the start of its input, so ret_pem has none. It also skips any bytes around the blocks. */
 static int read_file(const char *path, struct secret **ret_pem, char **ret_error)
 {
-        int r = secret_read_file(path, PEM_MAX, ret_pem);
-        const char *encoding = r < 0 ? NULL : text_encoding_pem_problem(secret_bytes(*ret_pem), secret_len(*ret_pem));
+        cleanup_secret struct secret *file = NULL;
+        int r = secret_read_file(path, PEM_MAX, &file);
+        struct file_text text;
 
-        if (encoding) {
-                *ret_error = mem_printf("%s: %s", path, encoding);
-                return -EILSEQ;
-        }
-        if (r < 0)
+        if (r < 0) {
                 *ret_error = mem_printf("%s: %s; put the client certificate and its key there", path,
                                         r == -EMSGSIZE ? "is larger than 64 KiB" : strerror(-r));
-        return r;
+                return r;
+        }
+        text = text_encoding_read(secret_bytes(file), secret_len(file));
+        if (text.error_line > 0 && !strstr(text.start, PEM_BEGIN)) {
+                *ret_error = mem_printf("%s: contains no PEM block, and %s", path, text.error);
+                return -EILSEQ;
+        }
+        *ret_pem = secret_new_from(text.start, text.len);
+        return 0;
 }
 
 /* While one of the two files is replaced and the other is not yet, they do not fit: what was read before stays. */
@@ -79,11 +86,8 @@ static int read_pair(const struct config_auth *config, struct auth_credentials *
         pair = secret_new(2 * PEM_MAX + 1);
         secret_append(pair, secret_bytes(chain), secret_len(chain));
         if (!secret_equal(chain, key)) { /* One PEM file may hold both. */
-                /* OpenSSL skips a byte order mark only at the start of its input. */
-                size_t mark = text_encoding_mark_len(secret_bytes(key), secret_len(key));
-
                 secret_append_str(pair, "\n");
-                secret_append(pair, secret_bytes(key) + mark, secret_len(key) - mark);
+                secret_append(pair, secret_bytes(key), secret_len(key));
         }
         if (c->kept && secret_equal(c->kept, pair))
                 return 0;

@@ -224,7 +224,7 @@ static int parse_file(struct parser *p, const char *path)
 {
         cleanup_secret struct secret *content = NULL;
         int r = secret_read_file(path, FILE_MAX, &content);
-        struct span text;
+        struct file_text text;
 
         if (r < 0) {
                 p->error = mem_strdup(r == -EMSGSIZE ? "is larger than 1 MiB"
@@ -232,12 +232,11 @@ static int parse_file(struct parser *p, const char *path)
                                                      : strerror(-r));
                 return r;
         }
-        text = (struct span){secret_bytes(content), secret_bytes(content) + secret_len(content)};
-        if (strncmp(text.start, UTF8_BOM, strlen(UTF8_BOM)) == 0)
-                text.start += strlen(UTF8_BOM);
-        p->error = mem_strdup(text_encoding_problem(text.start, length(text)));
-        if (!p->error)
-                read_lines(p, text);
+        text = text_encoding_read(secret_bytes(content), secret_len(content));
+        if (text.error_line > 0)
+                p->error = mem_strdup(text.error);
+        else
+                read_lines(p, (struct span){text.start, text.start + text.len});
         return p->error ? -EBADMSG : 0;
 }
 

@@ -56,20 +56,23 @@ static const char *key_problem(const json_t *key)
         return NULL;
 }
 
-json_t *gcp_key_parse(const char *text, size_t len, char **ret_error)
+json_t *gcp_key_parse(const char *bytes, size_t len, char **ret_error)
 {
-        const char *problem = text_encoding_problem(text, len);
+        const struct file_text text = text_encoding_read(bytes, len);
         cleanup_json json_t *key = NULL;
+        const char *problem;
         char syntax[200];
 
-        if (!problem) {
-                key = json_read(text, len, syntax, sizeof(syntax));
-                if (!key) {
-                        *ret_error = mem_printf("is not a service account key in JSON format (%s)", syntax);
-                        return NULL;
-                }
-                problem = key_problem(key);
+        if (text.error_line > 0) {
+                *ret_error = mem_strdup(text.error);
+                return NULL;
         }
+        key = json_read(text.start, text.len, syntax, sizeof(syntax));
+        if (!key) {
+                *ret_error = mem_printf("is not a service account key in JSON format (%s)", syntax);
+                return NULL;
+        }
+        problem = key_problem(key);
         if (problem) {
                 *ret_error = mem_strdup(problem);
                 return NULL;

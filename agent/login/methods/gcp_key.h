@@ -12,7 +12,7 @@ struct secret;
  * Returns the new key, in which client_email, private_key and token_uri are strings. Otherwise returns NULL and a new ret_error,
  * which follows the name of the source and quotes nothing.
  */
-json_t *gcp_key_parse(const char *text, size_t len, char **ret_error);
+json_t *gcp_key_parse(const char *bytes, size_t len, char **ret_error);
 /*
  * Reads the first key that is set up, in Vault Agent's order; configured may be NULL. Returns 1 and a new ret_key, 0 if there is
  * none, or -EINVAL and a new ret_error that names the source.

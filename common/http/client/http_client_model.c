@@ -90,7 +90,7 @@ int http_client_setup(void)
 static char *check_file(const char *what, const char *path, const char *wanted)
 {
         cleanup_secret struct secret *content = NULL; /* it may be the client's key */
-        const char *encoding;
+        struct file_text text;
         int r;
 
         if (!path)
@@ -98,12 +98,12 @@ static char *check_file(const char *what, const char *path, const char *wanted)
         r = secret_read_file(path, PEM_MAX, &content);
         if (r < 0)
                 return mem_printf("%s %s: %s", what, path, r == -EMSGSIZE ? "is larger than 4 MiB" : strerror(-r));
-        encoding = text_encoding_pem_problem(secret_bytes(content), secret_len(content));
-        if (encoding)
-                return mem_printf("%s %s: %s", what, path, encoding);
-        if (!memmem(secret_bytes(content), secret_len(content), wanted, strlen(wanted)))
-                return mem_printf("%s %s: contains no PEM block that ends in \"%s\"", what, path, wanted);
-        return NULL;
+        if (memmem(secret_bytes(content), secret_len(content), wanted, strlen(wanted)))
+                return NULL;
+        text = text_encoding_read(secret_bytes(content), secret_len(content));
+        if (text.error_line > 0)
+                return mem_printf("%s %s: contains no PEM block, and %s", what, path, text.error);
+        return mem_printf("%s %s: contains no PEM block that ends in \"%s\"", what, path, wanted);
 }
 
 /* Loads the pair with the calls that libcurl uses. */

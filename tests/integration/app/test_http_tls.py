@@ -263,7 +263,7 @@ def test_the_database_is_known_by_its_certificate(own_stand):
     ca = make_certificates(stand, folder)
     serve_as(stand, folder, "right")
     stand.provision(**CALM, dbinfo={"host": "localhost", "port": stand.mariadb.port, "database": stand.names.database,
-                                    "ca_cert": ca})
+                                    "ca_cert": "\ufeff" + ca.replace("\n", "\r\n")})  # As saved on Windows.
     stand.start_agent()
     app = stand.start_app("--db-wait", "1s")
     app.add("over TLS")

@@ -10,6 +10,7 @@
 #include "common/mem.h"
 #include "common/parse.h"
 #include "common/secret.h"
+#include "common/text_encoding.h"
 #include "tests/verify/fuzz/fuzz.h"
 
 #define VALUE    "tHe-VaLuE" /* The keys in the corpus contain this, and no error may quote it. */
@@ -130,8 +131,8 @@ static void check_profile(const struct buf *file, const char *profile)
 
         if (r.code == 0)
                 check_round_trip(profile, &r);
-        /* UTF-16 is recognized by the NULs in the first four characters, which the checks below could move. */
-        if (memchr(buf_text(file), '\0', file->len < 8 ? file->len : 8))
+        /* The message for such a file has a position, which the checks below could move. */
+        if (text_encoding_read(buf_text(file), file->len).error_line > 0)
                 return;
         check_saved_on_windows(file, profile, &r);
         check_other_profile_is_ignored(file, profile, &r);

@@ -242,6 +242,15 @@ def test_unusable_key_does_not_fall_back_to_the_machine(agent, cloud, fields, re
     assert cloud.paths == []
 
 
+def test_key_file_may_have_a_byte_order_mark_and_crlf_but_not_be_utf_16(agent):
+    file = agent.gcp("iam").provide_key("application").dir / "key.json"
+    text = json.dumps(json.loads(file.read_text()), indent=2)
+    file.write_text(text, encoding="utf-16")
+    assert "key.json: is not UTF-8 text" in agent.failure()
+    file.write_text(text, encoding="utf-8-sig", newline="\r\n")
+    assert agent.logs_in_as() == "application"
+
+
 def test_key_and_file_name_in_each_others_variable_are_explained(agent, cloud):
     agent.gcp("iam").env["GOOGLE_APPLICATION_CREDENTIALS"] = cloud.customer.key_file("application")
     assert "GOOGLE_APPLICATION_CREDENTIALS is not a file name" in agent.failure()

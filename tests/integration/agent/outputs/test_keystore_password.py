@@ -75,7 +75,7 @@ secret "password" {{
 def test_keystore_stays_while_its_password_file_is_not_utf8(pki):
     agent = pki.agent
     (agent.dir / "password").write_text("second\r\n", encoding="utf-16-le")
-    pki.wait_health("degraded", "is not UTF-8 text; save it as UTF-8")
+    pki.wait_health("degraded", "is not UTF-8 text")
     assert opens(agent, "first") and "is not UTF-8 text" in agent.check().stdout
     (agent.dir / "password").write_text("second\r\n", encoding="utf-8-sig")
     pki.wait_health("ok")

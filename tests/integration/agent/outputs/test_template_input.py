@@ -284,16 +284,15 @@ def test_a_refused_configuration_names_the_cause_and_the_column(agent, text, lin
 
 
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32"])
-def test_a_wide_encoding_is_named(agent, encoding):
-    name = encoding[:6].upper()
-    assert_refused(agent.check_config(agent.head.encode(encoding)), f"encoded as {name}")
+def test_a_wide_encoding_is_refused(agent, encoding):
+    assert_refused(agent.check_config(agent.head.encode(encoding)), "the file is not UTF-8 text")
     result = agent.render('user={{ env "USER" }}\n'.encode(encoding))
-    assert result.code == 2 and f"template is encoded as {name}; save it as UTF-8" in result.log, result.log
+    assert result.code == 2 and 'template" is not UTF-8 text' in result.log, result.log
     assert not agent.output.exists()
 
 
 def test_a_latin_1_byte_is_located(agent):
-    assert_refused(agent.check_config(b"\n# caf\xe9\n"), "agent.hcl:2: byte 0xE9 in column 6 is not UTF-8")
+    assert_refused(agent.check_config(b"\n# caf\xe9\n"), "agent.hcl:2: the file is not UTF-8 text (an invalid byte at line 2, column 6)")
 
 
 @pytest.mark.parametrize(("text", "cause"), [

@@ -125,7 +125,7 @@ def test_check_parses_certificates(scene):
     damaged = "".join(lines[:2] + lines[3:])
     for content, message in (
         ((good + damaged).encode(), f"the certificate at line {len(lines) + 1} is damaged"),
-        (good.encode("utf-16-le"), "is UTF-16"),
+        (good.encode("utf-16-le"), "is not UTF-8 text"),
         (ssl.PEM_cert_to_DER_cert(good), "is DER"),
         (b"#" * (5 << 20), "larger than 4 MiB"),
     ):

@@ -109,7 +109,6 @@ static void heredocs_keep_their_lines(void **state)
         expect("a = <<EOF\r\nx\r\nEOF\r\n", "{a='x\n'}");
         expect("a = <<EOF \t\nx\nEOF\n", "{a='x\n'}");
         expect("a = <<-EOF \r\n x\r\n EOF\r\n", "{a='x\n'}");
-        expect("# note\ra = <<EOF\rx\rEOF\rb = 1\r", "{a='x\n' b=1}");
         expect("a = <<E\nE", "{a=''}");
         expect("a = [<<E\nx\nE\n, 1]", "{a=['x\n' 1]}");
 }
@@ -189,7 +188,10 @@ static void faults_name_their_line_and_what_to_do(void **state)
                 {"{ # no\n}", "f:1: JSON does not allow comments; remove the comment"},
                 {"// no\n{}", "f:2: JSON does not allow comments; remove the comment before \"{\""},
                 {"```hcl\n", "f:1: a Markdown code fence (```); remove this line"},
-                {"a = \"\xff\"", "f:1: byte 0xFF in column 6 is not UTF-8 text; save the file as UTF-8"},
+                {"a = \"\xff\"",
+                 "f:1: the file is not UTF-8 text (an invalid byte at line 1, column 6); save it as UTF-8"},
+                {"# note\ra = 1\r", "f:1: a CR-only line end (carriage return without line feed) in column 7; save the "
+                                    "file with LF or CRLF line ends"},
         };
 
         (void)state;
@@ -204,7 +206,8 @@ static void nul_bytes_are_no_text(void **state)
 
         (void)state;
         assert_int_equal(hcl_parse("f", "a = 1\0", 6, &f, &error), -EBADMSG);
-        assert_string_equal(error, "f:1: byte 0x00 in column 6 is not UTF-8 text; save the file as UTF-8");
+        assert_string_equal(error,
+                            "f:1: the file is not UTF-8 text (a NUL byte at line 1, column 6); save it as UTF-8");
         mem_free(error);
 }
 

@@ -407,7 +407,7 @@ static void password_file_that_is_not_utf8_is_refused(void **state)
         (void)state;
         for (size_t i = 0; i < array_len(cases); i++) {
                 write_file("password", cases[i].bytes, cases[i].len);
-                assert_refused(&format_pkcs12, &settings, "{}", "is not UTF-8 text; save it as UTF-8");
+                assert_refused(&format_pkcs12, &settings, "{}", "is not UTF-8 text");
                 assert_refused(&format_truststore, &settings, "{\"ca_cert\":\"x\"}", "is not UTF-8 text");
         }
         write_file("password", "\xef\xbb\xbf", 3);

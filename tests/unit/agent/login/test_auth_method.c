@@ -257,7 +257,7 @@ static void what_is_no_credential_is_refused_by_name(void **state)
                 configure(s, removers[i].method, removers[i].key, s->file, removers[i].lines);
                 put(s->file, "\xff\xfe"
                              "first");
-                assert_int_equal(read_file(s, "byte order mark"), -EILSEQ);
+                assert_int_equal(read_file(s, "not UTF-8 text"), -EILSEQ);
                 put(s->file, "two\nlines");
                 assert_int_equal(read_file(s, s->file), -EBADMSG);
                 put(s->file, "\n");

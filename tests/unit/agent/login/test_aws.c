@@ -115,7 +115,7 @@ static void profile_is_read_or_its_problem_is_named(void **state)
                 {"[default]\n" KEYS "aws_session_token = t\xc2\xa0\n",
                  "line 4: aws_session_token contains a space, a quote or a character that is not printable ASCII; copy "
                  "the value again"},
-                {"\xff\xfe[", "is UTF-16 and begins with a byte order mark; save it as ASCII or UTF-8 without one"},
+                {"\xff\xfe[", "is not UTF-8 text (an invalid byte at line 1, column 1); save it as UTF-8"},
         };
 
         (void)state;

@@ -86,6 +86,29 @@ static void a_place_is_a_socket_or_a_list_of_hosts(void **state)
         place_done(&p);
 }
 
+static void ca_cert_loses_its_byte_order_mark(void **state)
+{
+        struct db_place p = place_of("{\"host\":\"db\",\"database\":\"n\","
+                                     "\"ca_cert\":\"\xef\xbb\xbf-----BEGIN CERTIFICATE-----\\r\\nx\\r\\n\"}");
+
+        (void)state;
+        assert_string_equal(p.ca_cert, "-----BEGIN CERTIFICATE-----\r\nx\r\n");
+        place_done(&p);
+}
+
+static void ca_cert_in_utf16_is_refused(void **state)
+{
+        static const char wide[] = "-\0-\0-\0-\0-\0B\0";
+        cleanup_json json_t *data =
+                json_pack("{s:s, s:s, s:s%}", "host", "db", "database", "n", "ca_cert", wide, sizeof(wide) - 1);
+        cleanup_free char *error = NULL;
+        struct db_place place;
+
+        (void)state;
+        assert_int_equal(db_secret_place(data, 5, &place, &error), -EINVAL);
+        assert_non_null(strstr(error, "\"ca_cert\" is not UTF-8 text"));
+}
+
 #define TEN "0123456789"
 
 static void a_wrong_place_is_named(void **state)
@@ -123,8 +146,6 @@ static void a_wrong_place_is_named(void **state)
                 {"{\"host\":\"db\",\"database\":\"n\",\"ssl_mode\":\"required\",\"ca_cert\":\"-----BEGIN "
                  "CERTIFICATE-----\"}",
                  "does not verify"},
-                {"{\"host\":\"db\",\"database\":\"n\",\"ca_cert\":\"\xef\xbb\xbf-----BEGIN CERTIFICATE-----\\nx\"}",
-                 "byte order mark"},
         };
 
         (void)state;
@@ -178,6 +199,8 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(a_place_is_a_host_with_a_port_of_either_kind),
                 cmocka_unit_test(a_place_is_a_socket_or_a_list_of_hosts),
+                cmocka_unit_test(ca_cert_loses_its_byte_order_mark),
+                cmocka_unit_test(ca_cert_in_utf16_is_refused),
                 cmocka_unit_test(a_wrong_place_is_named),
                 cmocka_unit_test(a_login_is_a_username_and_a_password),
                 cmocka_unit_test(a_wrong_login_is_named_without_its_value),

@@ -305,7 +305,7 @@ static void bad_configuration_is_explained(void **state)
                 {{.address = "https://h:8200", .ca_cert = "/nowhere/ca.pem"}, "CA file /nowhere/ca.pem: No such file"},
                 {{.address = "https://h:8200", .ca_cert = "/etc/passwd"}, "CA file /etc/passwd: contains no PEM"},
                 {{.address = "https://h:8200", .ca_cert = marked}, "the certificate at line 1 has no END line"},
-                {{.address = "https://h:8200", .ca_cert = utf16}, "begins with a byte order mark; save it as"},
+                {{.address = "https://h:8200", .ca_cert = utf16}, "is not UTF-8 text"},
                 {{.address = "https://h:8200", .ca_path = "/etc/passwd"}, "CA file /etc/passwd: contains no PEM"},
                 {{.address = "https://h:8200", .proxy = "http://user:password"}, "the proxy URL is not of the form"},
                 {{.address = "https://h:8200", .client_cert = "/nowhere"}, "client certificate /nowhere: No such file"},
