@@ -96,7 +96,8 @@ def test_secret_without_a_lease_stops_the_job_and_alarms(site):
     change_key(site)
     assert (job.popen.wait(60), site.seen()) == (STOPPED, ["first"])
     assert REMEDY in job.log_text() and "told to stop" not in job.log_text()
-    site.wait_for_alarm("it has crashed")
+    site.wait()
+    assert REMEDY in site.alarm()
 
 
 def test_keep_limit_stops_the_job(site):
