@@ -32,14 +32,25 @@ static char *lease_rule(const struct keeper *k, const struct lease *lease, const
         return mem_printf("path \"%s\" { capabilities = [\"update\"] }" VAULT_CONSTRAINT_HINT, rule_path);
 }
 
+/* Return: new. The log line also names the version that is served, so any other lease needs its own number. */
+static char *describe_renewal(const struct keeper *k, const struct lease *lease)
+{
+        if (lease == &k->life.current)
+                return mem_strdup("renewing the lease");
+        return mem_printf("renewing the lease of the %s version %llu",
+                          lease->number == k->life.pending.number ? "pending" : "replaced",
+                          (unsigned long long)lease->number);
+}
+
 static void report_failed_renewal(struct keeper *k, const struct vault_reply *reply, const struct lease *lease)
 {
         cleanup_free char *error = NULL, *rule = lease_rule(k, lease, "renew");
+        cleanup_free char *what = describe_renewal(k, lease);
         struct vault_reply explained = *reply;
 
         if (vault_is_policy_denial(reply))
                 explained.error = error = mem_printf("%s; the token's policy needs %s", reply->error, rule);
-        keeper_report_failure(k, "renewing the lease", &explained, lease->renew_usec);
+        keeper_report_failure(k, what, &explained, lease->renew_usec);
 }
 
 /* was_doubtful: a renewal had reported that the lease may be gone. A regular renewal that succeeds also counts as the check. */

@@ -1,4 +1,5 @@
 /* tests/sim/test_kept_leases.c: the lookups of a replaced lease that a consumer keeps, which let a revocation end the hold. */
+#include "agent/keeper/demand.h"
 #include "agent/store/store.h"
 #include "common/clock.h"
 #include "common/sys/unixsock.h"
@@ -147,6 +148,34 @@ static void restart_looks_up_a_kept_lease(void **state)
         (void)state;
 }
 
+static void failed_renewal_names_the_replaced_version(void **state)
+{
+        cleanup_free char *expected = NULL;
+        unsigned tries;
+
+        world.lease_s = 600;
+        start_job(BLOCK(""));
+        world_run_for(200);
+        rotate("db");
+        world_at("sys/leases/renew")->status = 500;
+        assert_int_equal(keep_for(250), 250);
+        expected =
+                mem_printf("renewing the lease of the replaced version %llu failed", (unsigned long long)old_version);
+        assert_non_null(strstr(keepers_trouble(db(), &tries), expected));
+        (void)state;
+}
+
+static void renewal_reveals_a_revocation_after_the_lookup(void **state)
+{
+        world.lease_s = 600;
+        start_job(BLOCK(""));
+        rotate("db");
+        assert_kept(60, 1);
+        revoke_old_lease();
+        assert_true(keep_for(600) < 400);
+        (void)state;
+}
+
 static void failed_lookup_keeps_the_hold_and_is_repeated(void **state)
 {
         start_job(BLOCK(""));
@@ -202,6 +231,8 @@ int main(void)
                 T(each_rotation_looks_up_a_kept_lease_once),
                 T(rotation_that_must_wait_looks_up_a_kept_lease_too),
                 T(restart_looks_up_a_kept_lease),
+                T(failed_renewal_names_the_replaced_version),
+                T(renewal_reveals_a_revocation_after_the_lookup),
                 T(failed_lookup_keeps_the_hold_and_is_repeated),
                 T(forbidden_lookup_keeps_the_hold_and_is_not_repeated),
                 T(lookup_that_an_outage_delays_follows_it),
