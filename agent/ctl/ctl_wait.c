@@ -170,7 +170,7 @@ static int evaluate(struct wait *w, const struct ctl_reply *r, json_t *left)
         if (!status)
                 return ctl_refused(r);
         if (!list)
-                return ctl_fail("the running agent is too old for wait; upgrade it, or restart it if you have");
+                return ctl_fail("the agent's response does not list the unfinished changes");
         skipped = w->is_retiring ? 0 : select_secrets(w, status, left);
         if (json_object_size(left) > 0) /* While the agent is busy, a template may still ask for an unknown name. */
                 return is_busy(list) ? CTL_DONE : fail_with(left, "");

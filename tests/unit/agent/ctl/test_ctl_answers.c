@@ -130,7 +130,7 @@ static const struct {
         {strict_health, HEAD("429", "19") "{\"errors\":[\"busy\"]}", CTL_FAILED, "", "leasekeeper: busy\n"},
         {wait_once, HEAD("200", "17") "{\"unfinished\":[]}", CTL_DONE, "", ""},
         {wait_once, HEAD("200", "19") "{\"unfinished\":[{}]}", CTL_FAILED, "", "unfinished after 0:"},
-        {wait_once, HEAD("200", "14") "{\"secrets\":[]}", CTL_FAILED, "", "the running agent is too old for wait"},
+        {wait_once, HEAD("200", "14") "{\"secrets\":[]}", CTL_FAILED, "", "does not list the unfinished changes"},
         {wait_once, HEAD("200", "3") "{x}", CTL_FAILED, "", "the agent returned HTTP status 200"},
         {wait_once, HEAD("200", "9") "{}", CTL_FAILED, "", "the response is truncated"},
         {rotate, HEAD("200", "14") "{\"secrets\":{}}", CTL_FAILED, "", "the agent returned HTTP status 200"},
