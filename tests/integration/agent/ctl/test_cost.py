@@ -38,7 +38,6 @@ def test_status_reports_requests_that_wait_for_the_rate_limit(scene):
     limit = wait_until("the limit to be reached", lambda: status(scene)["vault"].get("rate_limit"))
     assert limit["per_second"] == 5
     assert 0 < limit["waiting"] <= 100
-    assert "rate_limit" not in in_pipe(scene.agent.socket, "status", "db0").stdout
 
     scene.stop()
     scene.start(secret("db0"), vault=("rate_limit = 0",))

@@ -59,12 +59,11 @@ def test_status_is_a_table_for_people(stand, agent):
     assert (shown.returncode, shown.stderr) == (0, "")
     lines = shown.stdout.splitlines()
     head = next(i for i, line in enumerate(lines) if line.startswith("SECRET"))
-    assert lines[head].split()[:5] == ["SECRET", "KIND", "VERSION", "STATE", "EXPIRES"]
+    assert lines[head].split()[:5] == ["SECRET", "KIND", "AGE", "STATE", "EXPIRES"]
     rows = {line.split()[0]: line for line in lines[head + 1:] if line.strip()}
-    now = versions(stand)
     for name, kind in (("db", "dynamic"), ("dbinfo", "static"), ("kv2", "static"), ("tls", "certificate")):
-        assert re.match(rf"{name} +{kind} +{now[name]} +valid ", rows[name]), rows[name]
-    assert re.search(r" in (59|60) min ", rows["db"]), rows["db"]
+        assert re.match(rf"{name} +{kind} +\d+\w+ +valid ", rows[name]), rows[name]
+    assert re.search(r" in (59|60)min ", rows["db"]), rows["db"]
 
 
 def test_status_json_is_the_agents_own(stand, agent):
@@ -84,7 +83,7 @@ def test_status_says_who_holds_the_old_version_and_what_failed(stand, agent):
     agent.ask("POST", "/agent/v1/rotate/db")
     wait_for_other_version(stand, version)
     shown = operator(agent, "status").stdout
-    assert re.search(r"^db .*slow", shown, re.M), shown
+    assert re.search(r"^db: held by .*slow", shown, re.M), shown
     stand.vault.call("DELETE", stand.names.kv1_path)
     agent.ask("POST", "/agent/v1/rotate/dbinfo")
     wait_until("the error", lambda: status_of(agent, "dbinfo")["last_error"], step=0.1)
