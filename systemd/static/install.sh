@@ -120,6 +120,7 @@ if [ "$action" = install ]; then
         is_first=true
         [ ! -e "$unit_dir/leasekeeperd.service" ] || is_first=false
         install_files
+        services_remove_netlink "$destdir$unit_dir"
         [ -n "$destdir" ] || units_adapt_reload "$unit_dir" leasekeeperd.service leasekeeperd@.service
         if $is_system; then
                 if $is_first; then services_enable; fi
@@ -132,7 +133,7 @@ else
         for file in $files; do
                 rm -f "$(target_of "$file")"
         done
-        rmdir "$destdir$unit_dir"/leasekeeperd*.wants 2>/dev/null || :
+        services_remove_netlink "$destdir$unit_dir"
         rm -rf "$destdir$prefix/share/doc/leasekeeper"
         if $is_system; then services_forget; fi
         if $has_package; then services_install /usr; fi

@@ -27,6 +27,13 @@ cp -a %{_topdir}/stage/. %{buildroot}
 [ "$1" -ne 1 ] || services_enable
 services_install /usr || :
 
+%posttrans
+# The previous version's files are removed only after the restart above, which may have started its netlink sockets again.
+%include %{_sourcedir}/services.sh
+%include %{_sourcedir}/restart.sh
+services_stop_netlink || :
+! has_systemd || systemctl daemon-reload || :
+
 %preun
 %include %{_sourcedir}/services.sh
 [ "$1" -ne 0 ] || services_remove || :

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Restarts the running agents after an upgrade. The Debian packages, the RPM and the tarball all include this file.
+# What an upgrade does to the running units. The Debian packages, the RPM, the tarball and make install all include this file.
 
 services_running() {
         systemctl list-units --plain --full --no-legend --state=active,activating,reloading leasekeeperd.service 'leasekeeperd@*.service' |
@@ -80,4 +80,25 @@ services_restart() {
         done
         [ $# -eq 0 ] || services_invoke "$invoke" try-restart "$@" ||
                 echo "leasekeeper: an agent is not ready after its restart; see: systemctl status 'leasekeeperd*'" >&2
+}
+
+# Releases up to 1.4.0 had netlink socket units, which stay active when their files are gone, and then fail at a daemon-reload.
+# A pattern matches only loaded units, so it is no error if there are none.
+services_stop_netlink() {
+        [ -d /run/systemd/system ] || return 0
+        systemctl stop 'leasekeeperd-netlink*.socket' && systemctl reset-failed 'leasekeeperd-netlink*.socket'
+}
+
+# services_remove_netlink UNIT_DIR: does what a package manager would do with those units. If systemd has loaded them from another
+# directory, they belong to another installation, and keep running.
+services_remove_netlink() {
+        [ -e "$1/leasekeeperd-netlink.socket" ] || return 0
+        # shellcheck disable=SC3013  # Every shell has -ef.
+        if [ "$(systemctl show --property=FragmentPath --value leasekeeperd-netlink.socket 2>/dev/null)" -ef "$1/leasekeeperd-netlink.socket" ]; then
+                services_stop_netlink || return
+        fi
+        for at in @ ''; do
+                rm -f "$1/leasekeeperd$at.service.wants/leasekeeperd-netlink$at.socket" "$1/leasekeeperd-netlink$at.socket" || return
+                rmdir "$1/leasekeeperd$at.service.wants" 2>/dev/null || :
+        done
 }

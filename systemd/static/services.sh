@@ -3,8 +3,7 @@
 
 TMPFILES_LINK=/etc/tmpfiles.d/leasekeeper.conf
 # The units are listed, because a site's own unit, such as leasekeeperd-exporter.service, may have a similar name.
-AGENT_UNITS='leasekeeperd.socket leasekeeperd@*.socket leasekeeperd-credential.socket leasekeeperd-netlink.socket
-        leasekeeperd-netlink@*.socket leasekeeperd.service leasekeeperd@*.service'
+AGENT_UNITS='leasekeeperd.socket leasekeeperd@*.socket leasekeeperd-credential.socket leasekeeperd.service leasekeeperd@*.service'
 
 has_systemd() {
         [ -d /run/systemd/system ]

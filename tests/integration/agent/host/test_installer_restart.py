@@ -113,3 +113,18 @@ def test_check_has_only_the_privileges_of_the_running_agent(tmp_path):
         write_program(Path(home, "leasekeeperd"), "#!/bin/sh\necho Invalid: $(id -u; id -G; grep CapEff /proc/$$/status)\nexit 1\n")
         (tmp_path / "a.service").write_text(f"{home}/leasekeeperd")
         assert "Invalid: 7 8 9 10 CapEff: 0000000000000009" in upgrade(tmp_path, running.pid)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("is_loaded", [True, False], ids=["loaded", "another installation is loaded"])
+def test_netlink_units_of_1_4_0_are_stopped_only_if_they_are_ours(tmp_path, is_loaded):
+    ours, other = tmp_path / "leasekeeperd-netlink.socket", tmp_path / "other.socket"
+    ours.touch()
+    other.touch()
+    write_program(tmp_path / "systemctl", f'#!/bin/sh\nif [ "$1" = show ]; then echo {ours if is_loaded else other}; else echo "$@"; fi\n')
+    script = (f'mount -t tmpfs none /run; mkdir -p /run/systemd/system; . "{TOP}/systemd/static/restart.sh"\n'
+              f"services_remove_netlink {tmp_path}; services_remove_netlink {tmp_path}")
+    calls = subprocess.check_output(["unshare", "--mount", "sh", "-euc", script], env={"PATH": f"{tmp_path}:{os.environ['PATH']}"},
+                                    text=True, timeout=60).splitlines()
+    assert calls == [f"{verb} leasekeeperd-netlink*.socket" for verb in ("stop", "reset-failed") if is_loaded]
+    assert not ours.exists()
