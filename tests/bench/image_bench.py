@@ -26,8 +26,8 @@ def image_bytes():
     with open(os.path.join(TOP, "compose", ".env"), encoding="utf-8") as f:
         tag = next(line.split("=")[1].strip() for line in f if line.startswith("LEASEKEEPER_TAG="))
     try:
-        return int(subprocess.run(["docker", "image", "inspect", "--format={{.Size}}", f"leasekeeper/agent:{tag}"], check=True,
-                                  capture_output=True, text=True).stdout)
+        return int(subprocess.run(["docker", "image", "inspect", "--format={{.Size}}", f"localhost/leasekeeper/agent:{tag}"],
+                                  check=True, capture_output=True, text=True).stdout)
     except (OSError, subprocess.CalledProcessError):
         return None
 

@@ -91,14 +91,14 @@ def test_noswap_is_used_if_the_engine_can_mount_it(script, variables, has_noswap
     assert script("compose ps", **variables)[1] == ["ps ,noswap" if has_noswap else "ps"]
 
 
-BUILD_VAULT = ["build vault", "tag localhost/leasekeeper/vault:1 leasekeeper/vault:1"]
+BUILD_VAULT = ["build vault"]
 
 
 @pytest.mark.parametrize(("variables", "calls"), [
     ({"IMAGES": "localhost/leasekeeper/agent:1"}, BUILD_VAULT),
     ({"IMAGES": "localhost/leasekeeper/agent:1 localhost/leasekeeper/vault:1"}, []),
     ({"IMAGES": "localhost/leasekeeper/agent:1 localhost/leasekeeper/vault:1", "OPENBAO_IMAGE": "other"}, BUILD_VAULT),
-    ({"IMAGES": "leasekeeper/agent:1 localhost/leasekeeper/vault:1"}, ["tag leasekeeper/agent:1 localhost/leasekeeper/agent:1"]),
+    ({"IMAGES": "leasekeeper/agent:1 localhost/leasekeeper/vault:1"}, ["build agent"]),
     ({"PREFIX": "leasekeeper"}, ["build agent vault"]),
     ({"PREFIX": "registry.example/leasekeeper"}, []),
 ])
@@ -146,7 +146,7 @@ def test_sidecar_builds_only_the_agent_and_makes_a_private_project(script, tmp_p
     (tmp_path / "compose/sidecar/agent/secret-id").write_text("of another project")
     done, calls = script("sidecar", DIR="~/new/myapp", HOME=str(tmp_path), APP_IMAGE="mine", APP_GID="33", VAULT_ADDR="https://v:8200",
                          VAULT_CACERT=str(ca))
-    assert calls == ["build agent", "tag localhost/leasekeeper/agent:1 leasekeeper/agent:1"] and "Set " not in done.stdout
+    assert calls == ["build agent"] and "Set " not in done.stdout
     assert project.stat().st_mode & 0o777 == 0o700
     assert (project / ".env").read_text().split() == ["APP_IMAGE=mine", "APP_GID=33", "AGENT_VAULT_ADDR=https://v:8200",
                                                       "AGENT_VAULT_CACERT=/etc/leasekeeper/vault-ca.pem"]
