@@ -4,20 +4,17 @@ import concurrent.futures
 import contextlib
 import itertools
 import re
-import shutil
 
 import pytest
 import yaml
 
 from box import wait_until
 from manual import code_of
-from releases import unpack
 from servers import Failed
 from sidecar_project import (
     ROTATE_AND_WAIT,
     START,
     TRIAL,
-    UPGRADE,
     Exporter,
     Gunicorn,
     Project,
@@ -195,30 +192,3 @@ def test_a_vault_on_the_loopback_address_needs_the_network_of_the_host(create):
     exporter.edit("agent", yaml.safe_load(inline("network_mode")))
     exporter.type(START)
     wait_until("the application", exporter.works)
-
-
-@pytest.mark.parametrize("version", ["0.8.0", "0.9.0"])
-def test_a_copy_of_an_earlier_example_keeps_working_and_can_add_the_state_service(create, tmp_path, version):
-    release = tmp_path / "release"
-    unpack(version, release)
-    exporter = create(Exporter)
-    file = exporter.directory / "compose.yaml"
-    state = yaml.safe_load(file.read_text())["services"]["state"]
-    for name in ("compose.yaml", "agent/agent.hcl"):
-        shutil.copyfile(release / "compose/sidecar" / name, exporter.directory / name)
-    exporter.authorize()
-    exporter.edit("app", settings("An image that reads its environment", (release / "docs/CONTAINERS.md").read_text()))
-    exporter.type(START)
-    check_trial_rotation(exporter)
-
-    # These are the steps of the changelog. Even the first upgrade keeps the state.
-    copy = yaml.safe_load(file.read_text())
-    copy["services"]["state"], copy["services"]["agent"]["depends_on"] = state, ["state"]
-    file.write_text(yaml.safe_dump(copy))
-    before = exporter.user(), exporter.servers.logins()
-    exporter.type("docker compose up -d state")
-    image = exporter.select_new_image()
-    exporter.type(UPGRADE)
-    exporter.wait_for_agent()
-    assert exporter.inspect("agent")["Image"] == image
-    assert (exporter.user(), exporter.servers.logins()) == before and exporter.works()

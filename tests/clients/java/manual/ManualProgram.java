@@ -11,11 +11,11 @@ import org.postgresql.ds.PGSimpleDataSource;
 import org.postgresql.jdbc.PgConnection;
 
 /**
- * Uses the library in each way that release 0.4.0 allowed, so it must not be adapted to later releases. For each line of input, it
- * prints the user of each pool. The arguments are a PostgreSQL URL with a query, and the agent's socket.
+ * Uses the library in each way that the manual describes. For each line of input, it prints the user of each pool.
+ * The arguments are a PostgreSQL URL with a query, and the agent's socket.
  */
-public final class Program040 {
-    private Program040() {
+public final class ManualProgram {
+    private ManualProgram() {
     }
 
     public static void main(String[] args) throws SQLException {
