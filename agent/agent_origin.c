@@ -79,9 +79,9 @@ static bool has_template_for(const struct config *c, const char *name)
 }
 
 /* The clients of a proxy may still be using its leases. */
-static bool is_used(const struct config *c, const char *key, const json_t *saved)
+static bool is_used(const struct config *c, const json_t *saved)
 {
-        const char *name = json_str(saved, "name") ? json_str(saved, "name") : key;
+        const char *name = json_str(saved, "name");
 
         if (strncmp(name, KEEPERS_PROXY_PREFIX, strlen(KEEPERS_PROXY_PREFIX)) == 0)
                 return c->proxies_len > 0;
@@ -104,7 +104,7 @@ static bool forget_other_secrets(const struct config *c, struct state *st)
         for (size_t i = 0; keys[i]; i++) {
                 cleanup_json json_t *saved = NULL;
 
-                if (state_load_secret(st, keys[i], &saved) < 0 || !is_used(c, keys[i], saved)) {
+                if (state_load_secret(st, keys[i], &saved) < 0 || !is_used(c, saved)) {
                         has_forgotten_lease = has_forgotten_lease || has_lease(saved);
                         (void)state_remove_secret(st, keys[i]);
                 }

@@ -83,7 +83,7 @@ void mint_budget_load(struct mint_budget *budget, const json_t *j)
         const char *path = json_str(j, "path");
         struct bucket saved = {.tokens = json_number_value(json_object_get(j, "tokens"))};
 
-        if ((path && strcmp(path, budget->path->name) != 0) || !json_u64(j, "interval_usec", &saved.interval_usec) ||
+        if (!path || strcmp(path, budget->path->name) != 0 || !json_u64(j, "interval_usec", &saved.interval_usec) ||
             !json_u64(j, "at_usec", &saved.at_usec) || saved.interval_usec == 0)
                 return;
         json_u64(j, "shut_usec", &saved.shut_usec);

@@ -32,7 +32,6 @@ struct mint_budget *mint_budget_get(struct mint_budgets *all, const char *name, 
 void mint_budget_vacate(struct mint_budget *b); /* Its secret begins no more mints. Call it at most once for each get. */
 void mint_budget_put(struct mint_budgets *all, struct mint_budget *b);
 
-/* Releases up to 0.7.0 saved one budget for the whole path beside each secret, and the first ones did not name the path. */
 json_t *mint_budget_save(const struct mint_budget *b); /* new */
 void mint_budget_load(struct mint_budget *b, const json_t *saved);
 

@@ -41,6 +41,7 @@ int outputs_start(const struct output_context *ctx, struct outputs **ret_outputs
 
         own.targets = o->targets = targets_new(ctx);
         records_set_guard(o->targets->records, ctx->check_state_dir, ctx->agent);
+        records_set_converter(o->targets->records, ctx->convert_record, ctx->agent);
         for (size_t i = 0; i < array_len(kinds); i++) {
                 int err = kinds[i]->start(&own, &o->selves[i]);
 

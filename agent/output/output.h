@@ -35,6 +35,7 @@ struct output_context { /* borrowed for the output's life */
         const struct api_control *control; /* For the listeners. */
         bool (*refuses)(const void *bytes, size_t len, void *agent); /* Do bytes from this host contain a token of the agent? */
         void (*unsaved)(int error, void *agent); /* An output's record could not be saved. It may be NULL. */
+        void (*convert_record)(const char *key, json_t *record, void *agent); /* For records_set_converter(). */
         void *agent;
 };
 

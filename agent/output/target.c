@@ -209,19 +209,6 @@ void target_reset(struct target *t)
 
 /* --- which targets there are --- */
 
-/* Releases up to 0.4.0 saved a hook under the text that is shown for it. */
-static void migrate_id(struct delivery *d, const struct config_hook *hook, const char *id)
-{
-        delivery_foreach(a, d)
-        {
-                if (a->role != ACTION_HOOK || a->config || strcmp(a->id, hook->text) != 0)
-                        continue;
-                mem_free(a->id);
-                a->id = mem_strdup(id);
-                return;
-        }
-}
-
 void target_set_actions(struct target *t, char *const *command, const struct config_hooks *hooks)
 {
         size_t most = hooks->len + (command != NULL);
@@ -237,8 +224,7 @@ void target_set_actions(struct target *t, char *const *command, const struct con
 
                 if (hook->on_failure)
                         continue;
-                actions[len] = (struct action){.id = hook_id(hook), .config = hook, .role = ACTION_HOOK};
-                migrate_id(&t->delivery, hook, actions[len++].id);
+                actions[len++] = (struct action){.id = hook_id(hook), .config = hook, .role = ACTION_HOOK};
         }
         if (delivery_set_actions(&t->delivery, actions, len, &unclaimed)) {
                 holds_note_unconfirmed(t->group->all->ctx.store, unclaimed, NULL);

@@ -309,7 +309,7 @@ static void load_one(struct page *page, const json_t *j)
         }
 }
 
-/* Release 0.5.0 saved one page of any size, and no number of pages. The second page is always tried, in case the first is lost. */
+/* A page may have any size. The second page is always tried, in case the first is lost. */
 static void load(struct proxy_leases *all)
 {
         uint64_t expected = 1, found = 0;

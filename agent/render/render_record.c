@@ -28,7 +28,7 @@ json_t *render_describe(const struct target *t, bool is_writing)
                          lost_owner, "was_open", was_open);
 }
 
-/* Releases up to 0.6.0 did not save "destination". Their records list leases only for a file that was written. */
+/* Only compatibility mode saves "destination". Any record lists leases only for a file that was written. */
 void render_on_record(struct render *r, const json_t *record)
 {
         const char *destination = json_str(record, "destination");

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/state/old_state.h"
+#include "agent/state/records_text.h"
 #include "agent/state/state.h"
 #include "common/buf.h"
 #include "common/digest.h"
@@ -23,6 +25,8 @@ struct records {
         char *marker; /* An empty file, which needs no space. It exists while the journal is incomplete. */
         int (*guard)(void *arg);
         void *arg;
+        records_convert_fn convert;
+        void *convert_arg;
         enum records_trust trust;
         int error; /* the first failure since records_retry() */
 };
@@ -158,6 +162,12 @@ void records_set_guard(struct records *r, int (*guard)(void *arg), void *arg)
         r->arg = arg;
 }
 
+void records_set_converter(struct records *r, records_convert_fn convert, void *arg)
+{
+        r->convert = convert;
+        r->convert_arg = arg;
+}
+
 bool records_retry(struct records *r)
 {
         bool has_failed = r->error != 0;
@@ -191,6 +201,8 @@ json_t *records_claim(struct records *r, const char *key, uint64_t *ret_digest)
 
         *ret_digest = !line ? 0 : r->error ? UNSAVED : digest_of(line);
         json_object_del(r->unclaimed, key);
+        if (record && r->convert)
+                r->convert(key, record, r->convert_arg);
         return record;
 }
 
@@ -236,7 +248,7 @@ json_t *records_list_files(const char *dir)
 
 struct records *records_open(const char *dir)
 {
-        cleanup_json json_t *legacy = json_object(), *names = json_array();
+        cleanup_json json_t *old = json_object(), *names = json_array();
         struct records *r = mem_new(sizeof(*r));
         const char *key;
         bool is_damaged = false;
@@ -253,8 +265,8 @@ struct records *records_open(const char *dir)
         (void)state_dir_remove(dir, STATE_INCOMPLETE_FILE);
         if (is_damaged)
                 r->trust = RECORDS_DAMAGED;
-        records_read_legacy(dir, legacy, names);
-        json_object_foreach (legacy, key, item) {
+        old_state_read_records(dir, old, names);
+        json_object_foreach (old, key, item) {
                 cleanup_free char *line = line_of(key, item);
 
                 json_object_set_new(r->unclaimed, key, json_string(line));

@@ -16,6 +16,9 @@ struct records *records_open(const char *dir); /* new; with dir NULL nothing is 
 struct records *records_free(struct records *r);
 /* While guard returns -errno, records_put() fails with that error and leaves the directory alone. guard may be NULL. */
 void records_set_guard(struct records *r, int (*guard)(void *arg), void *arg);
+/* convert may change each record of the previous run before it is returned. It may be NULL. */
+typedef void (*records_convert_fn)(const char *key, json_t *record, void *arg);
+void records_set_converter(struct records *r, records_convert_fn convert, void *arg);
 
 enum records_trust {
         RECORDS_WHOLE,
@@ -36,12 +39,5 @@ void records_sweep(struct records *r, const char *prefix, void (*fn)(const char 
 /* Save a record unless *digest shows that it is unchanged. NULL deletes it, even on a full file system. Return: 0 or -errno. */
 int records_put(struct records *r, const char *key, json_t *record, uint64_t *digest);
 void records_compact(struct records *r); /* Removes the lines that later ones have superseded. */
-
-/* --- records_legacy.c --- */
-/* Convert the files of releases 0.1.0 to 0.3.0 into members of `records`, by key. Their names are added to the array `names`. */
-void records_read_legacy(const char *dir, json_t *records, json_t *names);
-/* Return: new: the text of a journal; NULL if there is none. A journal that cannot be read is renamed to NAME.aside. */
-char *records_read_text(const char *path, bool *is_damaged); /* sets *is_damaged, and never clears it */
-void records_warn_damaged(const char *path);
 
 #endif

@@ -10,10 +10,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/state/old_state.h"
 #include "agent/state/state.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
-#include "common/parse.h"
 #include "common/secret.h"
 
 #define FORMAT_FIRST "{\"format\":"
@@ -42,46 +42,22 @@ struct survey {
 
 /* --- names --- */
 
-static bool has_suffix(const char *name, const char *suffix)
-{
-        size_t len = strlen(name), suffix_len = strlen(suffix);
-
-        return len >= suffix_len && strcmp(name + len - suffix_len, suffix) == 0;
-}
-
-/* Return: new: the KEY of a name of the form PREFIX KEY ".json"; NULL for any other name. */
-static char *key_of(const char *name, const char *prefix)
-{
-        size_t len = strlen(name), prefix_len = strlen(prefix), suffix_len = strlen(STATE_SUFFIX);
-
-        if (len <= prefix_len + suffix_len || strncmp(name, prefix, prefix_len) != 0 || !has_suffix(name, STATE_SUFFIX))
-                return NULL;
-        return mem_strndup(name + prefix_len, len - prefix_len - suffix_len);
-}
-
-static bool has_key(const char *name, const char *prefix)
-{
-        cleanup_free char *key = key_of(name, prefix);
-
-        return key && parse_is_name(key, strlen(key));
-}
-
 /* These files have content, and are replaced through a temporary file. */
 static bool is_record_name(const char *name)
 {
         static const char *const names[] = {STATE_TOKENS_FILE, STATE_ORIGIN_FILE, STATE_JOURNAL_FILE,
                                             STATE_PROXY_PREFIX STATE_SUFFIX};
-        cleanup_free char *page = key_of(name, STATE_PROXY_PREFIX "-");
+        cleanup_free char *page = state_name_key(name, STATE_PROXY_PREFIX "-");
 
         for (size_t i = 0; i < array_len(names); i++)
                 if (strcmp(name, names[i]) == 0)
                         return true;
-        return has_key(name, STATE_SECRET_PREFIX) || (page && page[strspn(page, "0123456789")] == '\0');
+        return state_name_has_key(name, STATE_SECRET_PREFIX) || (page && page[strspn(page, "0123456789")] == '\0');
 }
 
 static bool is_aside_name(const char *name)
 {
-        cleanup_free char *original = has_suffix(name, STATE_ASIDE_SUFFIX)
+        cleanup_free char *original = state_name_has_suffix(name, STATE_ASIDE_SUFFIX)
                                               ? mem_strndup(name, strlen(name) - strlen(STATE_ASIDE_SUFFIX))
                                               : NULL;
 
@@ -203,41 +179,22 @@ static bool has_own_content(const char *path, const char *name, const struct sta
         return format_of(path) > 0;
 }
 
-/* The output records of releases 0.1.0 to 0.3.0 have no format, and common names. records_legacy.c describes them. */
-static bool is_legacy_record(const char *path, const char *name)
+static bool is_old_record(const char *path, const char *name)
 {
-        static const struct {
-                const char *prefix; /* NULL for STATE_LEGACY_JOURNAL. */
-                const char *list;   /* The list whose first item has the two members, or NULL for the top level. */
-                const char *text, *other;
-        } shapes[] = {
-                {NULL, NULL, "secret", "path"},
-                {"files-", "files", "path", "directory"},
-                {"hooks-", "hooks", "hook", "version"},
-                {"owed-", NULL, "destination", "command"},
-        };
+        cleanup_json json_t *top = old_state_is_record_name(name) ? first_value(path) : NULL;
 
-        for (size_t i = 0; i < array_len(shapes); i++) {
-                bool has_name =
-                        shapes[i].prefix ? has_key(name, shapes[i].prefix) : strcmp(name, STATE_LEGACY_JOURNAL) == 0;
-                cleanup_json json_t *top = has_name ? first_value(path) : NULL;
-                const json_t *item = shapes[i].list ? json_array_get(json_object_get(top, shapes[i].list), 0) : top;
-
-                if (json_str(item, shapes[i].text) && json_object_get(item, shapes[i].other))
-                        return true;
-        }
-        return false;
+        return old_state_is_record(name, top);
 }
 
 static enum entry_kind kind_of_other_name(const char *path, const char *name, const struct stat *st, uid_t agent)
 {
-        bool is_json = has_suffix(name, STATE_SUFFIX) || has_suffix(name, ".jsonl");
+        bool is_json = state_name_has_suffix(name, STATE_SUFFIX) || state_name_has_suffix(name, ".jsonl");
 
         if (S_ISDIR(st->st_mode) && strcmp(name, "lost+found") == 0)
                 return ENTRY_NONE;
         if (!is_json || !S_ISREG(st->st_mode) || is_planted(path, st, agent))
                 return ENTRY_UNRELATED;
-        if (is_legacy_record(path, name))
+        if (is_old_record(path, name))
                 return ENTRY_OWN;
         return format_of(path) > STATE_FORMAT ? ENTRY_LATER : ENTRY_UNRELATED;
 }
@@ -310,7 +267,8 @@ static struct survey survey_of(const char *dir)
         bool has_doubtful;
         struct stat st;
 
-        if (has_suffix(dir, "/" STATE_SUBDIRECTORY)) /* The agent created it, whatever has been added since. */
+        if (state_name_has_suffix(dir,
+                                  "/" STATE_SUBDIRECTORY)) /* The agent created it, whatever has been added since. */
                 return s;
         s.agent = stat(dir, &st) == 0 ? st.st_uid : geteuid();
         if (each_entry(dir, note_kind, &s) < 0 || is_system_directory(dir))
@@ -356,7 +314,7 @@ static int note_later_format(const char *dir, const char *name, void *arg)
         struct later_file *later = arg;
         uint64_t format;
 
-        if (later->path || !(has_suffix(name, STATE_SUFFIX) || has_suffix(name, ".jsonl")))
+        if (later->path || !(state_name_has_suffix(name, STATE_SUFFIX) || state_name_has_suffix(name, ".jsonl")))
                 return 0;
         format = format_of(path);
         if (format <= STATE_FORMAT)

@@ -12,16 +12,15 @@
 #include <stdint.h>
 
 #include "agent/state/state_location.h"
+#include "agent/state/state_name.h"
 #include "common/json/json.h"
 
-#define STATE_SUFFIX          ".json"
 #define STATE_ASIDE_SUFFIX    ".aside"
 #define STATE_SECRET_PREFIX   "secret-"
 #define STATE_PROXY_PREFIX    "proxy"
 #define STATE_TOKENS_FILE     "tokens.json"
 #define STATE_ORIGIN_FILE     "origin.json"
 #define STATE_JOURNAL_FILE    "outputs.jsonl"
-#define STATE_LEGACY_JOURNAL  "files.jsonl"
 #define STATE_INCOMPLETE_FILE "outputs.incomplete"
 #define STATE_LOCK_FILE       "lock"
 #define STATE_SOCKET_FILE     "operator.sock"

@@ -20,6 +20,7 @@
 #include "agent/output/place.h"
 #include "agent/output/target.h"
 #include "agent/state/records.h"
+#include "agent/state/records_text.h"
 #include "agent/store/health.h"
 #include "agent/store/store.h"
 #include "common/buf.h"

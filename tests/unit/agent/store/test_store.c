@@ -474,7 +474,7 @@ static void readers_outlive_the_process(void **state)
         store_free(next);
 }
 
-/* Releases before 0.5.0 did not save whether the socket or an output had the unnamed readers. */
+/* The record does not say whether the socket or an output had the unnamed readers. */
 static void unnamed_readers_of_an_earlier_release_keep_their_grace_period(void **state)
 {
         struct seen seen = {0};

@@ -1,61 +1,13 @@
-/* agent/state/records_legacy.c: reads journals, and the output records of releases 0.1.0 to 0.3.0. */
-#include "agent/state/records.h"
+/* agent/state/old_records.c: reads the output records of releases 0.1.0 to 0.3.0, which were spread over many files. */
+#include "agent/state/old_state.h"
 
-#include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "agent/rules/delivery.h"
+#include "agent/state/records_text.h"
 #include "agent/state/state.h"
 #include "common/fs/fs.h"
-#include "common/log.h"
 #include "common/mem.h"
-
-#define JOURNAL_MAX ((size_t)256 << 20)
-
-void records_warn_damaged(const char *path)
-{
-        log_warn("%s: damaged; the files of removed blocks may remain, so delete them by hand", path);
-}
-
-/* A power failure can leave NULs in place of lines. They must not end the text, because intact lines may follow. */
-static bool replace_nuls(const char *path, char *text, size_t len)
-{
-        if (strlen(text) == len)
-                return false;
-        records_warn_damaged(path);
-        for (size_t i = 0; i < len; i++)
-                if (text[i] == '\0')
-                        text[i] = '\n';
-        return true;
-}
-
-static bool is_own(const char *path)
-{
-        const char *slash = strrchr(path, '/');
-        cleanup_free char *dir = mem_strndup(path, (size_t)(slash - path));
-
-        return state_dir_owns(dir, slash + 1);
-}
-
-char *records_read_text(const char *path, bool *is_damaged)
-{
-        cleanup_free char *aside = mem_printf("%s" STATE_ASIDE_SUFFIX, path);
-        char *text = NULL;
-        size_t len;
-        int err = state_dir_is_planted(path) ? -EPERM : fs_read_whole(path, JOURNAL_MAX, &text, &len);
-
-        if (err == 0 ? replace_nuls(path, text, len) : err != -ENOENT)
-                *is_damaged = true;
-        if (err == 0 || err == -ENOENT)
-                return text;
-        if (is_own(path) && rename(path, aside) == 0)
-                log_warn("%s: %s; renamed to %s and ignored; delete the files of removed blocks by hand", path,
-                         strerror(-err), aside);
-        else
-                records_warn_damaged(path);
-        return NULL;
-}
 
 static void add(json_t *records, const char *prefix, const char *name, json_t *record)
 {
@@ -133,7 +85,7 @@ static void add_template_leases(const char *dir, const char *name, json_t **snap
         }
 }
 
-/* owed-HASH.json: {"destination","command","hooks","leases":{NAME:true}}. The configured actions inherit the unnamed ones. */
+/* owed-HASH.json: {"destination","command","hooks","leases":{NAME:true}}. It does not say which actions are pending. */
 static void convert_template(const char *dir, const char *hash, const json_t *top, json_t *records)
 {
         cleanup_json json_t *actions = json_array(), *leases = NULL;
@@ -144,9 +96,9 @@ static void convert_template(const char *dir, const char *hash, const json_t *to
         json_object_foreach (json_object_get(top, "leases"), name, unused)
                 add_template_leases(dir, name, &leases);
         if (json_flag(top, "command"))
-                add_action(actions, "", ACTION_COMMAND, true, leases);
+                add_action(actions, OLD_UNNAMED_ACTION, ACTION_COMMAND, true, leases);
         if (json_flag(top, "hooks"))
-                add_action(actions, "", ACTION_HOOK, true, leases);
+                add_action(actions, OLD_UNNAMED_ACTION, ACTION_HOOK, true, leases);
         if (destination)
                 add(records, "template:", destination, json_pack("{s:O*, s:O}", "written", leases, "actions", actions));
 }
@@ -173,8 +125,7 @@ static void convert_each(const char *dir, const char *prefix, json_t *records, j
 static void convert_journal(const char *dir, json_t *records)
 {
         bool is_whole = true, is_damaged = false; /* This journal has no actions, so damage to it makes none pending. */
-        cleanup_free char *path = mem_printf("%s/" STATE_LEGACY_JOURNAL, dir),
-                          *text = records_read_text(path, &is_damaged);
+        cleanup_free char *path = mem_printf("%s/" OLD_JOURNAL_FILE, dir), *text = records_read_text(path, &is_damaged);
         char *rest = NULL;
 
         for (char *line = text ? strtok_r(text, "\n", &rest) : NULL; line; line = strtok_r(NULL, "\n", &rest)) {
@@ -186,13 +137,13 @@ static void convert_journal(const char *dir, json_t *records)
                 records_warn_damaged(path);
 }
 
-void records_read_legacy(const char *dir, json_t *records, json_t *names)
+void old_state_read_records(const char *dir, json_t *records, json_t *names)
 {
-        if (state_dir_owns(dir, STATE_LEGACY_JOURNAL)) {
+        if (state_dir_owns(dir, OLD_JOURNAL_FILE)) {
                 convert_journal(dir, records);
-                json_array_append_new(names, json_string(STATE_LEGACY_JOURNAL));
+                json_array_append_new(names, json_string(OLD_JOURNAL_FILE));
         }
-        convert_each(dir, "files-", records, names, convert_files);
-        convert_each(dir, "hooks-", records, names, convert_hooks);
-        convert_each(dir, "owed-", records, names, convert_template);
+        convert_each(dir, OLD_FILES_PREFIX, records, names, convert_files);
+        convert_each(dir, OLD_HOOKS_PREFIX, records, names, convert_hooks);
+        convert_each(dir, OLD_TEMPLATE_PREFIX, records, names, convert_template);
 }
