@@ -1,6 +1,6 @@
 #!/bin/sh
-# images.sh ARCHIVE: builds the agent's and notesd's images from their Dockerfiles and saves them, with a pause image for pods.
-# It runs under ../with-engine.sh, and shares its cache with make test-deploy.
+# images.sh ARCHIVE: builds the agent's and notesd's images from their Dockerfiles and saves them, with a pause image for pods
+# and an image that stands in for a reader's own. It runs under ../with-engine.sh, and shares its cache with make test-deploy.
 set -eu
 cd "$(dirname "$0")/../../.."
 
@@ -23,4 +23,7 @@ build agent compose/agent/Dockerfile
 build app-mariadb compose/app/Dockerfile.mariadb
 printf 'FROM localhost/leasekeeper/agent:%s\nENTRYPOINT ["sleep", "infinity"]\n' "$version" |
         docker build -t leasekeeper/pause:test - >"$log" 2>&1
-docker save -o "$archive" "localhost/leasekeeper/agent:$version" "localhost/leasekeeper/app-mariadb:$version" leasekeeper/pause:test
+docker build --network host --build-arg "BASE_IMAGE=$base" -t localhost/leasekeeper-test/reader:test tests/deploy/kubernetes/image \
+        >"$log" 2>&1 || { tail -n 20 "$log" >&2; exit 1; }
+docker save -o "$archive" "localhost/leasekeeper/agent:$version" "localhost/leasekeeper/app-mariadb:$version" leasekeeper/pause:test \
+        localhost/leasekeeper-test/reader:test

@@ -25,6 +25,11 @@ def blocks(heading):
     return blocks_in(replace_all(text, WITHOUT_DOCKER))
 
 
+@pytest.fixture(autouse=True)
+def json_format(host, monkeypatch):  # noqa: F811
+    monkeypatch.setitem(host.reader.env, "VAULT_FORMAT", "json")
+
+
 @pytest.fixture
 def empty(host):  # noqa: F811
     """The host, without anything that the page creates."""
