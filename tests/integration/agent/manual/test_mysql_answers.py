@@ -32,6 +32,11 @@ def no_objects_remain(host):
                       "DROP EVENT IF EXISTS sweep; DROP TABLE IF EXISTS tags")
 
 
+@pytest.fixture(autouse=True)
+def json_format(host, monkeypatch):
+    monkeypatch.setitem(host.reader.env, "VAULT_FORMAT", "json")
+
+
 def migrate(host, sql):
     command = code_in(section_of(PAGE, "migrations their own"), "runuser")
     return host.sh(command.replace("/opt/migrate", f"{MYSQL} <<'SQL'\n{sql}\nSQL"))

@@ -27,13 +27,14 @@ class Setup:
         self.host, self.server, self.name = host, server, f"shop{next(NUMBERS)}"
         self.mount = f"{host.database_mount}-{self.name}"
         sql, commands = blocks_in(section_of("docs/POSTGRESQL.md", "Roles that can be dropped"))
-        server.sql(sql.replace("notes", self.name))
+        password, statements = host.sh(f'psql() {{ echo "$password"; cat; }}\n{sql}').split("\n", 1)
+        server.sql(statements.replace("notes", self.name))
         host.vault.write(f"sys/mounts/{self.mount}", {"type": "database"})
-        self.commands = replace_all(commands, {
+        self.commands = f"export VAULT_FORMAT=json; password={password}\n" + replace_all(commands, {
             " database/": f" {self.mount}/", "db.example:5432/notes": f"127.0.0.1:{server.port}/{self.name}",
             "sslmode=require": f"sslmode={ssl_mode}",
             "notes_": f"{self.name}_"})
-        self.initial = {"username": f"{self.name}_vault", "password": "initial"}
+        self.initial = {"username": f"{self.name}_vault", "password": password}
 
     def issue(self):
         return self.host.vault.read(f"{self.mount}/creds/{self.host.role}")
@@ -114,7 +115,7 @@ def test_vault_connects_only_with_tls(host, postgresql, scratch):
 @on_sites("tutorial")
 @pytest.mark.parametrize("refused", [1, 2])
 def test_setup_can_be_repeated_after_a_later_refusal(host, setup, refused):
-    """The first command needs the password `initial`, so that must be replaced last."""
+    """The first command needs the first password, so that must be replaced last."""
     refuse(host, setup.commands, refused)
     host.sh(setup.commands)
     assert not setup.accepts(setup.initial) and setup.accepts(setup.issue()["data"])
