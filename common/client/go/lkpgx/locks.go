@@ -97,16 +97,15 @@ func (poolTracer) TraceRelease(pool *pgxpool.Pool, data pgxpool.TraceReleaseData
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.isIdle, c.pool = true, pool
-	if c.locks.OnReturn(c.session.IsRetired()) {
-		c.locks.Check(c.session, func(ctx context.Context, query string) (string, error) {
-			results, err := conn.Exec(ctx, query).ReadAll()
-			if err != nil {
-				return "", err
-			}
-			return string(results[0].Rows[0][0]), nil
-		})
+	run := func(ctx context.Context, query string) (string, error) {
+		results, err := conn.Exec(ctx, query).ReadAll()
+		if err != nil {
+			return "", err
+		}
+		return string(results[0].Rows[0][0]), nil
 	}
-	if c.locks.ShouldClose(c.session) {
+	c.locks.OnReturn(c.session, run)
+	if c.locks.PrepareToClose(c.session, run, true) {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		data.Conn.Close(ctx)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import time
 import weakref
@@ -15,9 +16,9 @@ from psycopg.rows import tuple_row
 from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed, pool as sync_module, pool_async as async_module
 
 from ._client import Client
-from ._locks import LOCK_WORD, POSTGRESQL_USER_TEST, LockingSession
+from ._locks import LOCK_WORD, LockingSession
 from ._protocol import Error
-from ._rotation import Credentials, Rotation, awaitable, call_in_thread, call_on_loop, run_blocking, try_statement
+from ._rotation import Credentials, Rotation, awaitable, call_in_parallel, call_in_thread, call_on_loop, run_blocking, try_statement
 
 __all__ = ["manage"]
 
@@ -61,7 +62,7 @@ class _Session(LockingSession):
     connection: weakref.ref[Any] | None = None
 
     def __init__(self, pool: weakref.ref[Any], loop: asyncio.AbstractEventLoop | None) -> None:
-        super().__init__()
+        super().__init__(is_postgresql=True)
         self.pool, self.loop = pool, loop
 
 
@@ -174,26 +175,28 @@ async def _fetch(connection: Any, query: str) -> Any:
         await _result(connection.rollback())
 
 
-async def _check_locks(connection: Any) -> None:
-    """This is LockingSession.check() for both kinds of pool."""
-    session = connection._leasekeeper_session
-    with session.locks.checking() as (query, row):
-        row.extend(await _fetch(connection, query))
-    if session.retired and session.locks.may_be_held:
-        with session.checking_user():
-            await _fetch(connection, POSTGRESQL_USER_TEST)
-
-
 async def _return_connection(pool: Any, connection: Any, session: _Session) -> None:
+    fetch, is_retired = functools.partial(_fetch, connection), session.retired
     try:
-        # The pool has yet to roll back an open transaction, so _close_idle() checks such a connection.
-        if session.locks.on_return(session.retired) and connection.pgconn.transaction_status == TransactionStatus.IDLE:
-            await _check_locks(connection)
-        session.give_up_overdue_locks()
-        if session.retired and not session.locks.may_be_held:
+        if is_retired and connection.pgconn.transaction_status in (TransactionStatus.INTRANS, TransactionStatus.INERROR):
+            with contextlib.suppress(psycopg.Error):  # The pool would roll back only after the check.
+                await _result(connection.rollback())
+        if connection.pgconn.transaction_status != TransactionStatus.IDLE:
+            return
+        if is_retired and await session.prepare_to_close(connection, fetch):
             connection._expire_at = 0.0
+        elif not is_retired and session.locks.on_return(is_retired=False):
+            await session.check(fetch)
     finally:
         await _result(type(pool).putconn(pool, connection))
+
+
+async def _replace_unless_locked(pool: Any, connection: Any) -> None:
+    if await connection._leasekeeper_session.prepare_to_close(connection, functools.partial(_fetch, connection)):
+        await _result(connection.close())
+        pool.run_task((async_module if isinstance(pool, AsyncConnectionPool) else sync_module).AddConnection(pool))
+    else:
+        await _result(pool._add_to_pool(connection))
 
 
 async def _close_idle(pool: Any) -> None:
@@ -202,23 +205,17 @@ async def _close_idle(pool: Any) -> None:
         taken = [connection for connection in pool._pool if connection._leasekeeper_session.needs_attention()]
         for connection in taken:
             pool._pool.remove(connection)
-        return sorted(taken, key=lambda connection: connection._leasekeeper_session.locks.may_be_held)  # A check can hang.
+        return taken
 
-    if is_async := isinstance(pool, AsyncConnectionPool):
+    # The connections are checked in parallel, because a check can hang.
+    if isinstance(pool, AsyncConnectionPool):
         async with pool._lock:
             idle = take()
+        await asyncio.gather(*(_replace_unless_locked(pool, connection) for connection in idle))
     else:
         with pool._lock:
             idle = take()
-    for connection in idle:
-        if connection._leasekeeper_session.locks.may_be_held:
-            await _check_locks(connection)
-            connection._leasekeeper_session.give_up_overdue_locks()
-        if connection._leasekeeper_session.locks.may_be_held:
-            await _result(pool._add_to_pool(connection))
-        else:
-            await _result(connection.close())
-            pool.run_task((async_module if is_async else sync_module).AddConnection(pool))
+        call_in_parallel(lambda connection: run_blocking(_replace_unless_locked(pool, connection)), idle)
 
 
 def _note_locks(cursor: Any, query: object) -> None:

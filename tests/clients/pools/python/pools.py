@@ -33,6 +33,12 @@ def first_value(row):
     return row[0] if row else ""
 
 
+def run_on_cursor(connection, sql):
+    with contextlib.closing(connection.cursor()) as cursor:
+        cursor.execute(sql)
+        return first_value(cursor.fetchone()) if cursor.description else ""
+
+
 def url_credentials(settings):
     return f"{settings['url_user']}:{settings['url_password']}@" if "url_user" in settings else ""
 
@@ -46,7 +52,7 @@ class Pool:
 
     def __init__(self, settings):
         self.secret, self.size = settings["secret"], int(settings["size"])
-        self.reuses = settings.get("reuse") != "no"
+        self.reuses, self.is_raw = settings.get("reuse") != "no", settings.get("raw") == "yes"
         self.options = {"socket": settings["socket"], "consumer": settings["consumer"], "timeout": TIMEOUT}
         if "lockout_limit" in settings:
             self.options["lockout_limit"] = int(settings["lockout_limit"])
@@ -88,6 +94,10 @@ class SqlAlchemy(Pool):
     @contextlib.contextmanager
     def transaction(self):
         def execute(sql):
+            if self.is_raw and self.is_async:
+                return wait(connection.run_sync(lambda blocking: run_on_cursor(blocking.connection, sql)))
+            if self.is_raw:
+                return run_on_cursor(connection.connection, sql)
             result = wait(connection.exec_driver_sql(sql))
             return first_value(result.first()) if result.returns_rows else ""
 
@@ -120,8 +130,11 @@ class Psycopg(Pool):
 
     @contextlib.contextmanager
     def transaction(self):
+        import psycopg
+
         def execute(sql):
-            cursor = self.wait(connection.execute(sql))
+            plain_cursor = psycopg.AsyncCursor if self.is_async else psycopg.Cursor
+            cursor = self.wait((plain_cursor(connection) if self.is_raw else connection).execute(sql))
             return first_value(self.wait(cursor.fetchone())) if cursor.description else ""
 
         with entered(self.pool.connection(), self.wait) if self.is_async else self.pool.connection() as connection:
@@ -160,9 +173,7 @@ class Django(Pool):
         from django.db import transaction
 
         def execute(sql):
-            with connection.cursor() as cursor:
-                cursor.execute(sql)
-                return first_value(cursor.fetchone()) if cursor.description else ""
+            return run_on_cursor(connection.connection if self.is_raw else connection, sql)
 
         connection = self.connections[self.alias]
         connection.close_if_unusable_or_obsolete()  # The signals request_started and request_finished call this.

@@ -17,6 +17,8 @@ const (
 
 	// Drivers close a connection whose query times out, which releases its locks, so this timeout is long.
 	lockCheckTimeout = 30 * time.Second
+	// This timeout applies if no lock is known. It is short, because a firewall may have dropped the idle connection.
+	lockCountTimeout = 5 * time.Second
 	// A connection is checked after this many new names, so that they do not pile up.
 	lockBatch = 64
 
@@ -167,17 +169,54 @@ func (l *Locks) KeepOpen(session *Session) bool {
 	return l.mayBeHeld() && !l.isUserDropped && session.unkept.Err() == nil
 }
 
-// ShouldClose reports whether the caller must now close the connection, which is not in use. It logs the loss of a lock.
-func (l *Locks) ShouldClose(session *Session) bool {
-	if !session.IsRetired() || l.KeepOpen(session) {
+// PrepareToClose reports whether the caller must now close the connection, which nobody else is using. It asks the server for
+// locks that no statement has shown, such as those of a stored routine, and logs the loss of a lock.
+// If isPostgreSQL is false, the server may be of either kind.
+func (l *Locks) PrepareToClose(session *Session, run QueryValue, isPostgreSQL bool) bool {
+	if !session.IsRetired() {
+		return false
+	}
+	if l.IsDue() {
+		l.check(session, run)
+	}
+	if l.KeepOpen(session) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lockCountTimeout)
+	defer cancel()
+	if !isPostgreSQL {
+		// MySQL can count a session's locks only by releasing them.
+		if count, err := run(ctx, "SELECT CONCAT(RELEASE_ALL_LOCKS())"); err == nil {
+			if count != "0" {
+				l.logLoss(session)
+			}
+			return true
+		}
+	}
+	if !l.mayBeHeld() {
+		// Most connections have no lock, so a failure must not hold up the rotation.
+		if count, err := run(ctx, "SELECT CONCAT("+postgreSQLTest+")"); err == nil && count != "0" {
+			l.add(postgreSQLTest)
+			l.check(session, run)
+		}
+	}
+	if l.KeepOpen(session) {
 		return false
 	}
 	if l.mayBeHeld() {
-		session.rotator.stream.Log.Error("leasekeeper: closing a connection whose user is revoked or can no longer be kept; "+
-			"the advisory lock is lost, if the connection held one; release locks within the secret's keep_limit",
-			"version", session.version.id)
+		l.logLoss(session)
 	}
 	return true
+}
+
+func (l *Locks) logLoss(session *Session) {
+	message := "leasekeeper: closing a connection whose user is revoked or can no longer be kept; " +
+		"the advisory lock is lost, if the connection held one; release locks within the secret's keep_limit"
+	if !l.mayBeHeld() {
+		message = "leasekeeper: closing a connection on which the pool saw no GET_LOCK; the advisory lock is lost; " +
+			"keep a connection checked out while it holds a lock from a stored routine or from Unwrap"
+	}
+	session.rotator.stream.Log.Error(message, "version", session.version.id)
 }
 
 // IsDue reports whether a check of the idle connection could show anything new.
@@ -185,17 +224,19 @@ func (l *Locks) IsDue() bool {
 	return l.mayBeHeld() && !l.confirmed
 }
 
-// OnReturn records that the connection has been used, and reports whether to check it now.
-func (l *Locks) OnReturn(isRetired bool) bool {
+// OnReturn records that the connection has been used, and checks it if the names of its locks have piled up.
+func (l *Locks) OnReturn(session *Session, run QueryValue) {
 	l.confirmed = false
-	return l.IsDue() && (isRetired || len(l.tests) >= l.checked+lockBatch)
+	if len(l.tests) >= l.checked+lockBatch {
+		l.check(session, run)
+	}
 }
 
 // QueryValue returns the first value of a query.
 type QueryValue func(ctx context.Context, query string) (string, error)
 
-// Check forgets the locks that the session no longer holds. If its query fails, the locks count as held until the next check.
-func (l *Locks) Check(session *Session, run QueryValue) {
+// check forgets the locks that the session no longer holds. If its query fails, the locks count as held until the next check.
+func (l *Locks) check(session *Session, run QueryValue) {
 	ctx, cancel := context.WithTimeout(context.Background(), lockCheckTimeout)
 	defer cancel()
 	l.confirmed = true

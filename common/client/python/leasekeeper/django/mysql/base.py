@@ -1,7 +1,6 @@
 """Django loads the class DatabaseWrapper from this module."""
 
 import contextlib
-import re
 
 from django.db.backends.mysql import base, client, creation
 
@@ -22,20 +21,19 @@ class DatabaseCreation(creation.DatabaseCreation):  # type: ignore[misc]
 class DatabaseWrapper(ManagedWrapper, base.DatabaseWrapper):  # type: ignore[misc]
     client_class = DatabaseClient
     creation_class = DatabaseCreation
-    _begin_pattern = re.compile(r"\b(?:begin|start\s+transaction|xa\s+start)\b")
 
     def _is_in_transaction(self) -> bool:
         """mysqlclient does not expose the status, so this takes a query. Most requests give no reason for one."""
-        if self.autocommit and not self._may_have_begun:
+        if not (session := self._own_session) or (self.autocommit and not session.may_have_begun):
             return False
         try:
             with contextlib.closing(self.connection.cursor()) as cursor:
                 if "mariadb" in self.connection.get_server_info().lower():
                     cursor.execute("SELECT @@in_transaction")
-                    self._may_have_begun = bool(cursor.fetchone()[0])
+                    session.may_have_begun = bool(cursor.fetchone()[0])
                 else:  # MySQL has no such variable. This statement changes nothing, and fails in a transaction.
                     cursor.execute("SET @@transaction_read_only = @@SESSION.transaction_read_only")
-                    self._may_have_begun = False
+                    session.may_have_begun = False
         except self.Database.Error:
             return True
-        return self._may_have_begun
+        return session.may_have_begun

@@ -1,32 +1,19 @@
 """Django loads the class DatabaseWrapper from this module."""
 
-import functools
 import threading
 import types
 from typing import Any
 
 from django.db.backends.postgresql import base, client
 
-from .._wrapper import ManagedClient, ManagedWrapper, as_operational_error, note_procedure
+from .._wrapper import POSTGRESQL_IDLE, ManagedClient, ManagedWrapper, as_operational_error
 
-_IDLE, _IN_TRANSACTION = 0, 2  # These are values of libpq's PQtransactionStatus().
+_IN_TRANSACTION = 2  # This is a value of libpq's PQtransactionStatus().
 _HAS_ONLY_READ = """
     SELECT txid_current_if_assigned() IS NULL AND current_setting('transaction_isolation') = 'read committed' AND NOT EXISTS (
         SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND locktype <> 'virtualxid' AND mode <> 'AccessShareLock')"""
 
 _pool_lock = threading.Lock()
-
-
-@functools.cache
-def _observing_cursor(cursor_class: Any) -> Any:
-    """Return a subclass that notes the locks of callproc(), which Django does not pass through execute_wrappers."""
-    def callproc(cursor: Any, name: Any, *args: Any, **kwargs: Any) -> Any:
-        note_procedure(cursor.connection, name)
-        return cursor_class.callproc(cursor, name, *args, **kwargs)
-
-    if not isinstance(cursor_class, type) or not hasattr(cursor_class, "callproc"):
-        return cursor_class
-    return type(cursor_class.__name__, (cursor_class,), {"__slots__": (), "callproc": callproc})
 
 
 class DatabaseClient(ManagedClient, client.DatabaseClient):  # type: ignore[misc]
@@ -55,9 +42,7 @@ class DatabaseWrapper(ManagedWrapper, base.DatabaseWrapper):  # type: ignore[mis
 
     def get_new_connection(self, conn_params: dict[str, Any]) -> Any:
         if not (pool := self.pool):
-            connection = super().get_new_connection(conn_params)
-            connection.cursor_factory = _observing_cursor(connection.cursor_factory)
-            return connection
+            return super().get_new_connection(conn_params)
         if pool.closed:
             with as_operational_error():  # The pool would only log this error, and let the caller time out.
                 self._rotation().start()
@@ -68,7 +53,7 @@ class DatabaseWrapper(ManagedWrapper, base.DatabaseWrapper):  # type: ignore[mis
         return (self.connection.pgconn if base.is_psycopg3 else self.connection.info).transaction_status
 
     def _is_in_transaction(self) -> bool:
-        return self._transaction_status() != _IDLE
+        return self._transaction_status() != POSTGRESQL_IDLE
 
     def _has_only_read(self) -> bool:
         """With AUTOCOMMIT off, any query begins a transaction, and a program that only reads has no reason to end it."""

@@ -17,15 +17,16 @@ import org.slf4j.LoggerFactory;
 
 /**
  * Sits between HikariCP and a driver's connection, and postpones its eviction while it holds an advisory lock (pool rule 9).
- * Only the connection's current user changes the locks. This object's monitor orders that with an eviction.
- * The monitor is free during a query.
+ * Only the connection's current user changes the locks, and decides on the eviction. This object's monitor is free during a query.
  */
 final class GuardedConnection implements InvocationHandler {
     private static final Logger LOG = LoggerFactory.getLogger(Leasekeeper.class);
     private static final int CHECK_TIMEOUT_MS = 30_000; // A timeout closes the connection, which releases its locks.
+    private static final int COUNT_TIMEOUT_MS = 5_000; // No lock is known, and a firewall may have dropped the idle connection.
     private static final long RETRY_NS = TimeUnit.SECONDS.toNanos(1);
 
     private final Connection connection;
+    private final boolean isPostgresql;
     private final Locks locks;
     private PoolEntry retired; // Null until the connection should close.
     private boolean isEvicted;
@@ -33,10 +34,10 @@ final class GuardedConnection implements InvocationHandler {
     private boolean hasWarned;
     private LockResult awaited; // Null unless the last statement that mentions a lock may turn out to have been refused.
     private boolean isUnkept;
-    private boolean isGivenUp; // The connection closes despite its locks.
 
     GuardedConnection(Connection connection, boolean isPostgresql) {
         this.connection = connection;
+        this.isPostgresql = isPostgresql;
         locks = new Locks(isPostgresql);
     }
 
@@ -124,10 +125,6 @@ final class GuardedConnection implements InvocationHandler {
             return null;
         }
         awaited = locks.note(sql, parameters) ? new LockResult() : null;
-        if (isEvicted && mustStayOpen()) {
-            retired.cancelEviction();
-            isEvicted = false;
-        }
         return awaited;
     }
 
@@ -136,17 +133,21 @@ final class GuardedConnection implements InvocationHandler {
         boolean isDue;
         synchronized (this) {
             nextCheck = System.nanoTime();
-            isDue = locks.mayBeHeld() && (retired != null || locks.havePiledUp());
+            isDue = !isEvicted && (retired != null || locks.havePiledUp());
         }
         if (isDue && HikariSupport.isCalledFrom("pool.ProxyConnection", "close")) {
             check();
         }
-        evictUnlessLocked();
     }
 
-    synchronized void retire(PoolEntry entry) {
-        retired = entry;
-        evictUnlessLocked();
+    void retire(PoolEntry entry) {
+        synchronized (this) {
+            if (retired == null) {
+                nextCheck = System.nanoTime();
+            }
+            retired = entry;
+        }
+        checkIfIdle();
     }
 
     /** The agent has refused to keep the connection's version, so a lock no longer postpones the eviction. */
@@ -157,62 +158,86 @@ final class GuardedConnection implements InvocationHandler {
         }
     }
 
-    private synchronized boolean mustStayOpen() {
-        return locks.mayBeHeld() && !isGivenUp;
-    }
-
-    private synchronized void evictUnlessLocked() {
-        if (retired != null && !mustStayOpen()) {
-            isEvicted = true;
-            retired.evict();
-        }
-    }
-
-    /** Checks the locks of a retired connection that nobody is using. */
+    /** Closes a retired connection that nobody is using, unless it holds a lock. */
     void checkIfIdle() {
         PoolEntry entry;
+        boolean wasEvicted;
         synchronized (this) {
-            if (retired == null || !mustStayOpen() || nextCheck == null || System.nanoTime() - nextCheck < 0) {
+            if (retired == null || (!isEvicted && (nextCheck == null || System.nanoTime() - nextCheck < 0))) {
                 return;
             }
             entry = retired;
+            wasEvicted = isEvicted;
         }
-        entry.ifIdle(this::check);
-        evictUnlessLocked();
+        if (wasEvicted) { // Some versions of HikariCP close an evicted connection only at its next checkout.
+            entry.evict();
+        } else {
+            entry.ifIdle(this::check);
+        }
     }
 
-    /**
-     * A lock does not protect a connection whose user is gone or about to go: the revocation may leave the session open, and the
-     * pool would then keep handing it out.
-     */
+    /** Forgets the locks that have been released, and evicts a retired connection unless it must stay open. */
     private void check() {
+        PoolEntry entry;
         boolean isUserLost;
         synchronized (this) {
+            if (isEvicted) {
+                return;
+            }
             nextCheck = null;
+            entry = retired;
             isUserLost = isUnkept;
         }
         if (locks.canBeChecked()) {
             forgetReleasedLocks();
         }
-        synchronized (this) {
-            if (retired == null || !mustStayOpen()) {
-                return;
+        if (entry != null && prepareToClose(isUserLost)) {
+            synchronized (this) {
+                isEvicted = true;
+            }
+            entry.evict();
+        }
+    }
+
+    /**
+     * Asks the server for locks that no statement has shown, such as those of a stored routine, and logs the loss of a lock.
+     * A lock does not protect a connection whose user is gone or about to go: the revocation may leave the session open, and the
+     * pool would then keep handing it out.
+     */
+    private boolean prepareToClose(boolean isUserLost) {
+        if (isPostgresql && !locks.mayBeHeld() && hasLocks(Locks.POSTGRESQL_COUNT, false)) {
+            synchronized (this) {
+                locks.noteUnseen();
             }
         }
-        if (isUserLost || isUserDropped()) {
+        boolean isKnown = locks.mayBeHeld();
+        if (isKnown && !isUserLost && !isUserDropped()) {
+            return false;
+        }
+        boolean isLost = isPostgresql ? isKnown : hasLocks(Locks.MYSQL_RELEASE_ALL, isKnown);
+        if (isLost && isKnown) {
             LOG.error("closing a connection whose user is revoked or can no longer be kept; the advisory lock is lost, "
                     + "if the connection held one; release locks within the secret's keep_limit");
-            synchronized (this) {
-                isGivenUp = true;
-            }
-            evictUnlessLocked();
+        } else if (isLost) {
+            LOG.error("closing a connection on which the pool saw no GET_LOCK; the advisory lock is lost; "
+                    + "keep a connection checked out while it holds a lock from a stored routine or from unwrap()");
+        }
+        return true;
+    }
+
+    /** Most connections have no lock, so a failure of this query must not hold up the rotation. */
+    private boolean hasLocks(String countQuery, boolean ifUnknown) {
+        try {
+            return !"0".equals(queryValue(countQuery, COUNT_TIMEOUT_MS));
+        } catch (SQLException e) {
+            return ifUnknown;
         }
     }
 
     /** The agent learns of an operator's revocation only when it next renews the lease, and never for a secret without a lease. */
     private boolean isUserDropped() {
         try {
-            queryValue(locks.userTest());
+            queryValue(locks.userTest(), CHECK_TIMEOUT_MS);
             return false;
         } catch (SQLException e) {
             return SqlErrors.saysUserIsDropped(e);
@@ -222,7 +247,7 @@ final class GuardedConnection implements InvocationHandler {
     /** If the query fails, the locks count as held until the next check. */
     private void forgetReleasedLocks() {
         try {
-            String digits = queryValue(locks.query());
+            String digits = queryValue(locks.query(), CHECK_TIMEOUT_MS);
             synchronized (this) {
                 locks.update(digits);
             }
@@ -238,9 +263,9 @@ final class GuardedConnection implements InvocationHandler {
         }
     }
 
-    private String queryValue(String sql) throws SQLException {
+    private String queryValue(String sql, int timeoutMs) throws SQLException {
         int previousMs = connection.getNetworkTimeout();
-        connection.setNetworkTimeout(Runnable::run, CHECK_TIMEOUT_MS);
+        connection.setNetworkTimeout(Runnable::run, timeoutMs);
         try (Statement statement = connection.createStatement(); ResultSet rows = statement.executeQuery(sql)) {
             rows.next();
             return rows.getString(1);

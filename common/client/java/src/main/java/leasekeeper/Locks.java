@@ -21,6 +21,10 @@ final class Locks {
     private static final String POSTGRESQL_TEST =
             "(SELECT LEAST(COUNT(*), 1) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid())";
 
+    static final String POSTGRESQL_COUNT = "SELECT " + POSTGRESQL_TEST;
+    /** MySQL can count a session's locks only by releasing them. */
+    static final String MYSQL_RELEASE_ALL = "SELECT RELEASE_ALL_LOCKS()";
+
     // MySQL cannot list a session's locks, so each name is evaluated again. That is safe only for constants and these functions.
     private static final String CONSTANT = "'(?:[^'\\\\]++|'')*+'|\"[^\"\\\\]*+\"|\\d+\\b|\\?";
     private static final String FUNCTION = "(?:concat|concat_ws|database|left|lower|md5|sha1|sha2)\\(";
@@ -97,6 +101,11 @@ final class Locks {
             text = PARENTHESES.matcher(text).replaceAll(" ");
         }
         return RETURNS_EACH_RESULT.matcher(text).matches();
+    }
+
+    /** Records that PostgreSQL has reported a lock that no statement has shown. */
+    void noteUnseen() {
+        tests.add(POSTGRESQL_TEST);
     }
 
     /** Records that no row of the last statement, for which {@link #note} returned true, has reported a success. */

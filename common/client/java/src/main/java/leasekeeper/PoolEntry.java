@@ -12,7 +12,7 @@ import org.slf4j.LoggerFactory;
 
 /** One connection's place in a pool. HikariCP's public methods can only evict all connections, including those that hold a lock. */
 record PoolEntry(HikariPoolMXBean pool, ConcurrentBag<IConcurrentBagEntry> bag, IConcurrentBagEntry entry) {
-    private record Members(Field bag, Field connection, Field isEvicted, Method evict) {
+    private record Members(Field bag, Field connection, Method evict) {
     }
 
     private interface Access<T> {
@@ -25,7 +25,6 @@ record PoolEntry(HikariPoolMXBean pool, ConcurrentBag<IConcurrentBagEntry> bag, 
         try {
             Class<?> type = HikariSupport.load("pool.PoolEntry");
             return new Members(open(HikariPool.class.getDeclaredField("connectionBag")), open(type.getDeclaredField("connection")),
-                    open(type.getDeclaredField("evict")),
                     open(HikariPool.class.getDeclaredMethod("softEvictConnection", type, String.class, boolean.class)));
         } catch (ReflectiveOperationException | RuntimeException e) {
             LoggerFactory.getLogger(Leasekeeper.class).warn("a rotation releases the advisory locks of connections that are not "
@@ -75,22 +74,24 @@ record PoolEntry(HikariPoolMXBean pool, ConcurrentBag<IConcurrentBagEntry> bag, 
         access(() -> MEMBERS.evict.invoke(pool, entry, "(the secret has rotated)", false));
     }
 
-    /** The caller must be the connection's current user. */
-    void cancelEviction() {
-        access(() -> {
-            MEMBERS.isEvicted.setBoolean(entry, false);
-            return null;
-        });
-    }
-
-    /** If the connection is idle, runs an action during which nobody can check it out. */
+    /** If the connection is idle, starts an action during which nobody can check it out. It has a thread, because it can hang. */
     void ifIdle(Runnable action) {
-        if (bag.reserve(entry)) {
+        if (!bag.reserve(entry)) {
+            return;
+        }
+        Thread thread = new Thread(() -> {
             try {
                 action.run();
             } finally {
                 bag.unreserve(entry);
             }
+        }, "leasekeeper-check");
+        thread.setDaemon(true);
+        try {
+            thread.start();
+        } catch (OutOfMemoryError e) { // The process has too many threads.
+            bag.unreserve(entry);
+            throw e;
         }
     }
 }
