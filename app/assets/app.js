@@ -119,6 +119,15 @@
                 history.replaceState(draft(), "");
         }
 
+        /*
+         * A navigation by keyboard causes no change event. After Back, the browser then restores the text, which needs its key.
+         * Browsers limit how often a history entry may be replaced, so the text is not stored at each input.
+         */
+        function keepKeyInHistory() {
+                if (!history.state || history.state.text === "")
+                        history.replaceState({key: key.value}, "");
+        }
+
         function restore() {
                 let latest = JSON.parse(sessionStorage.getItem("draft"));
 
@@ -129,16 +138,19 @@
                 const chosen = history.state && history.state.key !== latest?.key ? history.state : latest;
 
                 /* After an error, the server has already put the text and its key into the form. */
-                if (!chosen?.text || document.getElementById("fault"))
+                if (!chosen || chosen.text === "" || document.getElementById("fault"))
+                        return;
+                key.value = chosen.key;
+                if (chosen.text === undefined)
                         return;
                 text.value = chosen.text;
-                key.value = chosen.key;
                 keepInHistory();
                 checkLength();
         }
 
         text.addEventListener("input", checkLength);
         text.addEventListener("input", keepInTab);
+        text.addEventListener("input", keepKeyInHistory);
         text.addEventListener("change", keepInHistory);
         form.addEventListener("submit", keepInTab);
         form.addEventListener("submit", keepInHistory);

@@ -111,6 +111,21 @@ def test_script_keeps_the_key_if_the_page_has_left_the_cache(stand, browser):
     assert stand.table() == ["milk"]
 
 
+def test_draft_that_was_saved_from_another_page_keeps_its_key(stand, browser):
+    """A navigation by keyboard leaves the focus in the box, so the page gets no change event."""
+    port = stand.start().port
+    open_page(browser, port)
+    browser.type("#text", "milk")
+    open_page(browser, port, "/?before=1")
+    assert draft(browser) == "milk"
+    submit(browser)
+    browser.devtools("Network.clearBrowserCache")
+    go_back(browser, "milk")
+    go_back(browser, "milk")
+    submit(browser)
+    assert stand.table() == ["milk"]
+
+
 @BOTH_WAYS
 def test_lost_response_saves_one_note(stand, browser, scripts):
     app = stand.start()
