@@ -12,6 +12,7 @@
 
 #include "agent/state/old_state.h"
 #include "agent/state/state.h"
+#include "agent/state/state_read.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -113,11 +114,9 @@ bool state_dir_is_planted(const char *path)
 
 static json_t *first_value(const char *path)
 {
-        cleanup_secret struct secret *text = NULL;
+        json_t *value = NULL;
 
-        if (secret_read_file(path, STATE_FILE_MAX, &text) < 0)
-                return NULL;
-        return json_loadb(secret_bytes(text), secret_len(text), JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL, NULL);
+        return state_read(path, JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL, &value) < 0 ? NULL : value;
 }
 
 json_t *state_dir_read_json(const char *path)
