@@ -114,6 +114,13 @@ void outputs_warn(const struct outputs *o, json_t *warnings)
                 restore_warn(o->targets, warnings);
 }
 
+void outputs_warn_of_files(const struct outputs *o, json_t *warnings)
+{
+        for (size_t i = 0; o && i < array_len(kinds); i++)
+                if (kinds[i]->warn_of_files)
+                        kinds[i]->warn_of_files(o->selves[i], warnings);
+}
+
 void outputs_unfinished(const struct outputs *o, json_t *list)
 {
         if (o)

@@ -45,6 +45,7 @@ struct output_kind {
         void (*reconfigure)(void *self, const struct config *config);    /* after a reload; the old config dies when it returns */
         bool (*is_current)(void *self);                                  /* is all written that the store holds? NULL: always */
         void (*warn)(void *self, json_t *warnings);                      /* what status tells operators and is no failure. NULL: nothing */
+        void (*warn_of_files)(void *self, json_t *warnings);             /* The same, for what only the file system shows. May be NULL. */
         void (*troubles)(void *self, struct health *h);                  /* reports each thing that fails now. NULL: nothing can */
         void (*unfinished)(void *self, json_t *list);                    /* Adds the work that is not a target's. May be NULL. */
         /* The agent is to end: so is its program. Return: does it live still? Then on_program_end() follows. NULL: there is none */
@@ -69,6 +70,7 @@ bool outputs_are_current(const struct outputs *o);
 const char *outputs_required_error(const struct outputs *o); /* Borrowed: why a required output cannot be written, or NULL. */
 bool outputs_await_first_write(const struct outputs *o); /* A required file is queued, and no attempt to write it has ended. */
 void outputs_warn(const struct outputs *o, json_t *warnings);
+void outputs_warn_of_files(const struct outputs *o, json_t *warnings);
 void outputs_unfinished(const struct outputs *o, json_t *list); /* See unfinished.h. */
 void outputs_troubles(const struct outputs *o, struct health *h);
 bool outputs_leave(const struct outputs *o); /* as output_kind.leave */
