@@ -63,14 +63,19 @@ def watchers_growth(count: int) -> int:
         return memory(agent, "VmData") - before
 
 
-def huge_value_peaks() -> tuple[int, int]:
-    """Return the agent's peak RSS after it has read the value, and after it has read another one while it serves the first."""
+def huge_value_peaks() -> tuple[int, int, int]:
+    """Return the agent's peak RSS after reading the value, after replacing it, and after a restart from the saved state."""
     with contextlib.ExitStack() as stack:
         agent = Agent(1, stack, "kv/data")
         change_value(agent, "p", HUGE_BYTES)
         first = memory(agent, "VmHWM")
         change_value(agent, "q", HUGE_BYTES)
-        return first, memory(agent, "VmHWM")
+        second = memory(agent, "VmHWM")
+        agent.process.terminate()
+        agent.process.wait()
+        agent.start(stack)
+        agent.wait_for("the restart", lambda: in_pipe(agent.socket, "wait", "r0").returncode == 0)
+        return first, second, memory(agent, "VmHWM")
 
 
 class Part:
@@ -90,22 +95,35 @@ class Part:
                     for count, agent in agents.items():
                         self.results.add(command, str(count), cpu_ms=command_cpu_ms(agent, command, f"r{number}"))
 
+    def measure_templates(self) -> None:
+        with contextlib.ExitStack() as stack:
+            agents = {count: Agent(1, stack, templates=count) for count in (FEW, MANY)}
+            for agent in agents.values():
+                run(agent, "wait")
+            for _ in range(RUNS):
+                for count, agent in agents.items():
+                    self.results.add("templates", str(count), cpu_ms=command_cpu_ms(agent, "status", "r0"))
+
     def bench(self, plan: Any, _folder: str) -> "Part":
         self.rounds = plan.rounds
         for number in range(plan.rounds):
             say(f"cost: round {number + 1} ...")
             self.measure_commands()
+            self.measure_templates()
             added = watchers_growth(WATCHERS) - watchers_growth(1)
-            first, second = huge_value_peaks()
-            self.results.add("memory", "agent", watchers=added / WATCHED_BYTES, first=first / HUGE_BYTES, second=second / HUGE_BYTES)
+            first, second, restart = (peak / HUGE_BYTES for peak in huge_value_peaks())
+            self.results.add("memory", "agent", watchers=added / WATCHED_BYTES, first=first, second=second, restart=restart)
         return self
 
     def targets(self) -> list[Any]:
         goals = [report.Goal(f"{command} NAME: CPU with {MANY:,} secrets, of that with {FEW}", "<= 3",
                              self.results.ratio(command, str(MANY), str(FEW), "cpu_ms"), 1) for command in COMMANDS]
+        goals.append(report.Goal(f"status NAME: CPU with {MANY:,} templates, of that with {FEW}", "<= 3",
+                                 self.results.ratio("templates", str(MANY), str(FEW), "cpu_ms"), 1))
         sizes = [(f"{WATCHERS} watchers that do not read: memory beyond that for one, of the value's size", "<= 1", "watchers"),
                  (f"reading {HUGE_BYTES // MIB} MiB: peak memory, of the value's size", "<= 5", "first"),
-                 (f"replacing {HUGE_BYTES // MIB} MiB: peak memory, of the value's size", "<= 5", "second")]
+                 (f"replacing {HUGE_BYTES // MIB} MiB: peak memory, of the value's size", "<= 5", "second"),
+                 (f"restarting with {HUGE_BYTES // MIB} MiB: peak memory, of the value's size", "<= 5", "restart")]
         return goals + [report.Goal(name, wanted, self.results.value("memory", "agent", what), 1) for name, wanted, what in sizes]
 
     def text(self) -> str:

@@ -77,11 +77,11 @@ class StubServer(http.server.ThreadingHTTPServer):
 
 
 class Agent:
-    """An agent that has fetched so many secrets, named r0, r1 and so on. By default they are leases."""
+    """An agent that has fetched so many secrets, named r0, r1 and so on. By default they are leases. All templates show r0."""
 
     command = (os.path.join(TOP, "build", "leasekeeperd"),)
 
-    def __init__(self, leases: int, stack: contextlib.ExitStack, prefix: str = "database/creds"):
+    def __init__(self, leases: int, stack: contextlib.ExitStack, prefix: str = "database/creds", templates: int = 0):
         self.vault = stack.enter_context(StubServer())
         threading.Thread(target=self.vault.serve_forever, daemon=True).start()
         stack.callback(self.vault.shutdown)
@@ -98,12 +98,18 @@ log_level = "error"
 """)
         blocks = [f'secret "r{i}" {{ path = "{prefix}/r{i}"  grace = "0s"  allow {{ user = "{os.geteuid()}" }} }}\n'
                   for i in range(leases)]
-        for i in range(0, leases, FILE_BLOCKS):
+        text = f'{{{{ with secret \\"{prefix}/r0\\" }}}}{{{{ .Data }}}}{{{{ end }}}}'
+        blocks += [f'template {{ contents = "{text}"  destination = "{directory}/out/{i}" }}\n' for i in range(templates)]
+        for i in range(0, len(blocks), FILE_BLOCKS):
             (directory / f"secrets-{i}.hcl").write_text("".join(blocks[i:i + FILE_BLOCKS]))
-        self.process = stack.enter_context(subprocess.Popen([*self.command, "-config", directory], env=base_env()))
-        stack.callback(self.process.terminate)
+        self.directory = directory
+        self.start(stack)
         self.wait_for(f"{leases:,} leases", lambda: len(self.vault.events["issued"]) >= leases)
         self.state = directory / "state"
+
+    def start(self, stack: contextlib.ExitStack) -> None:
+        self.process = stack.enter_context(subprocess.Popen([*self.command, "-config", self.directory], env=base_env()))
+        stack.callback(self.process.terminate)
 
     def wait_for(self, what: str, is_done: Callable[[], bool]) -> None:
         deadline = time.monotonic() + PATIENCE_SECONDS

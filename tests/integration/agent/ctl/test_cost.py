@@ -61,3 +61,16 @@ def test_large_value_takes_less_than_five_times_its_size(scene):
         assert in_pipe(scene.agent.socket, "rotate", "large").returncode == 0
         assert scene.data("large")["data"] == {"value": letter * LARGE_BYTES}
     assert peak_bytes() - before < 4.5 * LARGE_BYTES
+
+    scene.stop()
+    scene.start(secret("large", "kv2/data/large"))
+    assert scene.data("large")["data"] == {"value": "q" * LARGE_BYTES}
+    assert peak_bytes() - before < 4.5 * LARGE_BYTES
+
+
+def test_status_of_a_named_secret_does_not_check_every_output_file(scene):
+    text = "{{ with secret `database/creds/db` }}{{ .Data.password }}{{ end }}"
+    scene.start(secret("db", "database/creds/db"), f'template {{ contents = "{text}"  destination = "@/out"  perms = "0600" }}')
+    (scene.agent.dir / "out").chmod(0o644)
+    assert "run chmod" in in_pipe(scene.agent.socket, "status").stdout
+    assert "run chmod" not in in_pipe(scene.agent.socket, "status", "db").stdout
