@@ -3,6 +3,7 @@
 import os
 import pathlib
 import signal
+import socket
 
 import pytest
 
@@ -38,6 +39,11 @@ def listener(port, user, binds_as_root=False, host="127.0.0.1"):
 
 def gosu(port, user):
     return ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", *listener(port, user)]
+
+
+def is_open(port):
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", port)) == 0
 
 
 @pytest.fixture
@@ -94,11 +100,16 @@ def test_job_runs_once_although_others_open_ports(site, program):
 
 
 def test_server_under_gosu_is_restarted_beside_a_server_of_its_user(site):
-    server = start(site, ["setpriv", "--pdeathsig", "KILL", *under_exec(site, *gosu(free_port(), NOBODY))])
+    port = free_port()
+    shell = start(site, ["sh", "-c", '"$@"; exit', "sh", "setpriv", "--pdeathsig", "TERM", *under_exec(site, *gosu(port, NOBODY))])
     start(site, gosu(free_port(), NOBODY))
-    assert is_restarted(site, server)
-    status = pathlib.Path(f"/proc/{server.pid}/status").read_text()
-    assert "Uid:\t0\t0\t0\t0\nGid:\t0\t0\t0\t0\n" in status
+    assert is_restarted(site, shell)
+
+    # Having inspected the server as its user, exec has its own IDs and its parent-death signal again.
+    pid = int(pathlib.Path(f"/proc/{shell.pid}/task/{shell.pid}/children").read_text())
+    assert "Uid:\t0\t0\t0\t0\nGid:\t0\t0\t0\t0\n" in pathlib.Path(f"/proc/{pid}/status").read_text()
+    shell.popen.kill()
+    wait_until("the server to be stopped", lambda: not is_open(port))
 
 
 @pytest.mark.parametrize("options", [{}, {"binds_as_root": True}, {"host": "::1"}], ids=["user", "root", "IPv6"])
