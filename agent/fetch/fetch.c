@@ -199,10 +199,9 @@ void fetch_end(struct fetch *f, struct mounts *mounts)
         f->continues = false;
 }
 
-void fetch_detour(struct fetch *f, uint64_t *retry_usec)
+void fetch_detour(struct fetch *f, uint64_t retry_usec)
 {
-        f->detour_usec = *retry_usec;
-        *retry_usec = 0;
+        f->detour_usec = retry_usec;
 }
 
 void fetch_end_detour(struct fetch *f)

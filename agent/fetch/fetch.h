@@ -101,7 +101,7 @@ char *fetch_redact(const struct fetch *f, const struct auth *auth, const char *m
 bool fetch_continues(const struct fetch *f); /* After fetch_end(): will the next attempt continue this one? */
 void fetch_end(struct fetch *f, struct mounts *mounts); /* ends the attempt, however far it got */
 
-void fetch_detour(struct fetch *f, uint64_t *retry_usec); /* Postpones the back-off, so that another assumption is tried now. */
+void fetch_detour(struct fetch *f, uint64_t retry_usec); /* Keeps the back-off for later; the caller tries another assumption now. */
 void fetch_end_detour(struct fetch *f);                   /* The postponed back-off no longer applies. */
 bool fetch_wake(struct fetch *f);                         /* Return: was it waiting for a mount lookup? */
 void fetch_discard_paused_scan(struct fetch *f);          /* What it has read may be out of date. */

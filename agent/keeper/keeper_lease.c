@@ -96,7 +96,7 @@ void keeper_renewed(struct keeper *k, const struct vault_reply *reply)
         else if (lease && reply->outcome != VAULT_OK)
                 log_info("%s: the saved lease stays in use, although renewing it failed: %s", k->name, reply->error);
         if (lease == &k->life.current && reply->warnings && !lease->warned) {
-                k->life.current.warned = true;
+                life_on_warnings_logged(&k->life);
                 keeper_log_warnings(k, reply);
         }
 }

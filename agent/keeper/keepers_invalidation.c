@@ -51,7 +51,7 @@ void keepers_reread(struct store_secret *s, uint64_t at_usec)
 
         if (life_mints(&k->life) || k->life.config.writes)
                 return;
-        k->life.refresh_usec = usec_min(k->life.refresh_usec, at_usec);
+        life_refresh_by(&k->life, at_usec);
         if (k->all->phase == KEEPERS_RUNNING)
                 loop_timer_in(k->timer, 0);
 }

@@ -76,6 +76,26 @@ CODE = [  # the files, the check, is it refused?
 CODE += [({"agent/keeper/demand.h": '#include "agent/rules/a.h"\n', "agent/rules/a.h": f'#include "agent/rules/{header}"\n'},
           lint.check_token, is_refused) for header, is_refused in [("token.h", True), ("kind.h", False)]]
 
+CODE += [({"agent/keeper/x.c": text}, lint.check_life_writers, is_refused) for text, is_refused in [
+    ("k->life.leaving = true;", True),
+    ("k->life.replaced[i + 1].held |= is_held;", True),
+    ("k->life.last_number++;", True),
+    ("--k->life.replaced_len;", True),
+    ("k->life = other;", True),
+    ("backoff_reset(&k->life.mint_backoff);", True),
+    ("struct lease *current = &k->life.current;", True),
+    ("static void change(struct life *l);", True),
+    ("struct life copy = k->life;", True),
+    ("const struct lease *current = &k->life.current, *old = &k->life.replaced[i];", False),
+    ("trust_end(&k->life.current.trust); life_on_leaving(&k->life); /* k->life.leaving = true */", False),
+    ("return a && k->life.wish == b && k->life.refresh_usec <= c && k->life.kind != d;", False),
+]]
+CODE += [({name: text}, lint.check_life_writers, is_refused) for name, text, is_refused in [
+    ("agent/rules/x.c", "void change(struct life *l);", False),
+    ("agent/keeper/keeper_record.c", "int read_lease(struct lease *ret_lease);", False),
+    ("agent/keeper/keeper_record.c", "k->life.leaving = true;", True),
+]]
+
 ACYCLIC = {"common/json/a.c": '#include "common/sys/b.h"\n#include "common/json/a.h"\n', "common/sys/b.c": '#include "common/c.h"\n'}
 CODE += [
     (ACYCLIC, lint.check_include_cycles, False),
