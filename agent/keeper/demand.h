@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/clock.h"
 #include "common/json/json.h"
 
 struct config;
@@ -14,6 +15,7 @@ struct spec;
 struct store_secret;
 
 #define DEMAND_TRIES_FUTILE (~0U) /* Instead of a number of tries: the agent itself refuses to send the request. */
+#define DEMAND_TRIES_USEC   (300 * USEC_PER_SEC) /* A process that may give up does so after this long, as Vault Agent does. */
 
 enum demand_need { /* Why a template cannot use the current version of a secret. */
         DEMAND_FRESH,    /* Its destination is missing, so it needs a version that this run has fetched. */
