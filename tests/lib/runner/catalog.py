@@ -239,8 +239,7 @@ def deploy(options: Options) -> Job:
     # The images with MySQL come from Debian sid, which can break on any day, so a release does not wait for them.
     flags = "-m 'not mysql'"
     if options["DEPLOY_SUITE"] == "trixie":
-        # Forcing this order of the packages from 0.2.0 deletes the agent's units on Debian 13.
-        paths, flags = "tests/deploy/packages", "-k 'not agent-first'"
+        paths = "tests/deploy/packages"
     return Job(90, "build deps deps-vault", [f"{WITH_ENGINE} {pytest(options, paths, f'--timeout=1800 {flags}', 6)}"])
 
 
