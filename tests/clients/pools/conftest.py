@@ -25,12 +25,12 @@ def pytest_addoption(parser):
 
 
 def pytest_generate_tests(metafunc):
-    only = metafunc.definition.get_closest_marker("only")
+    applies_to = getattr(metafunc.function, "applies_to", lambda driver, server: True)
     metafunc.parametrize(("language", "driver", "server"), [
         pytest.param(language, driver, server, id=f"{driver.name}-{server}", marks=pytest.mark.xdist_group(f"{driver.name}-{server}"))
         for language in LANGUAGES for driver in language.DRIVERS
         for server in (driver.ci if metafunc.config.getoption("ci") else driver.servers)
-        if metafunc.config.getoption("server") in (None, server) and (not only or only.kwargs["condition"](driver, server))])
+        if metafunc.config.getoption("server") in (None, server) and applies_to(driver, server)])
 
 
 def pytest_collection_modifyitems(config, items):

@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from driver import only
 from scenario import wait_until
 
 
@@ -27,7 +28,7 @@ def access_is_withdrawn_during_a_rotation(scenario):
 
 
 # Neither change depends on the database, so one server is enough.
-@pytest.mark.only(condition=lambda driver, server: driver.is_library and server == driver.servers[0])
+@only(lambda driver, server: driver.is_library and server == driver.servers[0])
 @pytest.mark.parametrize(("change", "seconds"), [(agent_crashes_and_loses_its_state, 5), (access_is_withdrawn_during_a_rotation, 10)])
 def test_pool_moves_to_the_new_user_without_a_failure(scenario, time_limit, change, seconds):
     pool = scenario.start_agent().open()

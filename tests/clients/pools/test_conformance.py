@@ -8,13 +8,13 @@ import time
 
 import pytest
 
-from driver import DriverError
+from driver import DriverError, only
 from scenario import UNLISTED, Firewall, SlowLogins, agent_without_keep, database_relay, new_password, pool_behind_relay, wait_until
 from programs import Failed
 
-on_postgresql = pytest.mark.only(condition=lambda driver, server: server == "postgresql")
-with_library = pytest.mark.only(condition=lambda driver, server: driver.is_library)
-on_mysql = pytest.mark.only(condition=lambda driver, server: server == "mysql")
+on_postgresql = only(lambda driver, server: server == "postgresql")
+with_library = only(lambda driver, server: driver.is_library)
+on_mysql = only(lambda driver, server: server == "mysql")
 
 
 # Rotation
@@ -40,7 +40,7 @@ def test_no_transaction_fails_in_20_rotations_and_an_agent_restart(scenario, tim
     time_limit("the median rotation", statistics.median(durations), 2)
 
 
-@pytest.mark.only(condition=lambda driver, server: driver.closes_idle)
+@only(lambda driver, server: driver.closes_idle)
 def test_idle_pool_rotates_without_traffic(scenario):
     pool = scenario.start_agent().open()
     old = pool.fill(3)
@@ -71,7 +71,7 @@ def test_open_transaction_keeps_its_user_beside_another_pool_and_over_an_agent_r
     assert old not in scenario.users()
 
 
-@pytest.mark.only(condition=lambda driver, server: driver.has_get)
+@only(lambda driver, server: driver.has_get)
 def test_pool_does_not_acknowledge_for_a_plain_read(scenario):
     pool = scenario.start_agent().open()
     old = pool.user()
@@ -82,7 +82,7 @@ def test_pool_does_not_acknowledge_for_a_plain_read(scenario):
     assert scenario.holders(version) and old in scenario.users()
 
 
-@pytest.mark.only(condition=lambda driver, server: server == "postgresql" and driver.closes_idle)
+@only(lambda driver, server: server == "postgresql" and driver.closes_idle)
 def test_pool_makes_room_for_the_test_login_on_a_full_server(scenario):
     pool = scenario.start_agent().open(size=2)
     old = pool.fill(2)
@@ -524,7 +524,7 @@ def check_pool_passes_a_hung_login(scenario, time_limit, is_test):
     time_limit("the delay", seconds, 3)
 
 
-@pytest.mark.only(condition=lambda driver, server: driver.parallel_logins)
+@only(lambda driver, server: driver.parallel_logins)
 def test_other_logins_proceed_while_one_login_hangs(scenario, time_limit):
     check_pool_passes_a_hung_login(scenario, time_limit, is_test=False)
 

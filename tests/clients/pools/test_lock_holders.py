@@ -4,12 +4,12 @@ import contextlib
 
 import pytest
 
-from driver import DriverError
+from driver import DriverError, only
 from scenario import wait_until
 from test_locks import can_hold_locks, is_held, rotate_and_assert_the_lock_survives, take
 
 
-@pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver))
+@only(lambda driver, server: can_hold_locks(driver))
 def test_lock_survives_a_failed_statement_but_not_the_drop_of_its_user(scenario):
     pool = scenario.start_agent().open(size=1)
     old = pool.user()
@@ -28,7 +28,7 @@ def test_lock_survives_a_failed_statement_but_not_the_drop_of_its_user(scenario)
     scenario.wait_until_retired()
 
 
-@pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver) and server == "mysql")
+@only(lambda driver, server: can_hold_locks(driver) and server == "mysql")
 def test_lock_with_a_computed_name_counts_only_if_a_row_reports_success(scenario):
     scenario.start_agent()
     holder, loser = scenario.open(size=1), scenario.open(size=1)

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from driver import DriverError
+from driver import DriverError, only
 from scenario import wait_until
 
 
@@ -13,9 +13,9 @@ def can_hold_locks(driver):
     return driver.is_library and driver.name != "sqlalchemy-loops"
 
 
-with_library = pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver))
-on_postgresql = pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver) and server == "postgresql")
-on_mysql = pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver) and server == "mysql")
+with_library = only(lambda driver, server: can_hold_locks(driver))
+on_postgresql = only(lambda driver, server: can_hold_locks(driver) and server == "postgresql")
+on_mysql = only(lambda driver, server: can_hold_locks(driver) and server == "mysql")
 
 
 def take(scenario):

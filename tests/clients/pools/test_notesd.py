@@ -1,13 +1,13 @@
 """notesd has no long transactions, so these tests reach its keep requests through a version that does not work."""
 
-import pytest
-
+from driver import only
 from scenario import agent_without_keep, wait_until
 
-pytestmark = pytest.mark.only(condition=lambda driver, server: driver.name == "notesd")
+with_notesd = only(lambda driver, server: driver.name == "notesd")
 CREATE = "CREATE USER '{{name}}' IDENTIFIED BY '{{password}}'"
 
 
+@with_notesd
 def test_working_user_is_kept_over_an_agent_restart_while_new_users_lack_a_grant(scenario):
     pool = scenario.start_agent().open()
     old = pool.user()
@@ -23,6 +23,7 @@ def test_working_user_is_kept_over_an_agent_restart_while_new_users_lack_a_grant
     assert pool.user() != old
 
 
+@with_notesd
 def test_refused_keep_request_is_logged(scenario):
     with agent_without_keep(scenario.start_agent()) as (relay, _):
         pool = scenario.open(socket=relay)
@@ -34,6 +35,7 @@ def test_refused_keep_request_is_logged(scenario):
         scenario.close_pools()
 
 
+@with_notesd
 def test_user_that_loses_its_grants_is_replaced(scenario):
     scenario.change_role(creation_statements=[CREATE, f"GRANT ALL ON {scenario.database}.notes TO '{{{{name}}}}'"])
     scenario.start_agent().open().start_load()

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from driver import DriverError
+from driver import DriverError, only
 from scenario import wait_until
 from test_locks import (can_hold_locks, is_held, on_mysql, on_postgresql, release, rotate_and_assert_the_lock_survives, take,
                         wait_for_the_switch)
@@ -46,7 +46,7 @@ def test_lock_of_a_stored_routine_survives_a_rotation(scenario):
     assert_lock_survives_until_released(scenario, scenario.start_agent().open(size=1), statement)
 
 
-@pytest.mark.only(condition=lambda driver, server: can_hold_locks(driver) and driver.closes_idle and server == "postgresql")
+@only(lambda driver, server: can_hold_locks(driver) and driver.closes_idle and server == "postgresql")
 def test_lock_that_a_stored_routine_takes_during_a_rotation_survives(scenario):
     statement = create_routine(scenario)
     pool = scenario.start_agent().open(size=1)

@@ -31,6 +31,14 @@ TOP = Path(__file__).resolve().parents[3]
 REPLY_SECONDS = 150
 
 
+def only(condition):
+    """Limit a test to the drivers and servers for which condition(driver, server) is true."""
+    def limit(test):
+        test.applies_to = condition
+        return test
+    return limit
+
+
 @dataclasses.dataclass(frozen=True)
 class Driver:
     name: str
