@@ -41,6 +41,10 @@ CLOSED_ACLS = [
 ]
 MISSING_KEY_CASES = ["kv-version", "lang-keys-with-dashes", "lang-paren-fields", "val-missing"]
 DENY_RULE = 'proxy "p" {\\n allow { user = "@UID" }\\n path "kv/a" { capabilities = ["deny"] }\\n}\\n'
+WRONG_VALUE, ONE_TEXT = "names each wrong or repeated value", "print the same text to a pipe as to a terminal"
+WRONG_VALUES = ['method "approle" {-method "approle" {\\n min_backoff = ""', "vault {-vault {\\n retry { num_retries = -5 }"]
+WRONG_LOG_SETTINGS = ['log_format = "text"-log_format', 'log_level = "off"-log_level']
+HIDING_COMMENTS = ['# one\\r# two\\r  on_hup = "wrong"\\r', '# one\\rpid_file = "@/pid"\\n']
 
 EXPECTED: dict[str, Failure] = {
     **{f"test_templates.py::test_template_case[{name}]": Failure("mode 0640, not 0644", CLOSED) for name in CLOSED_CASES},
@@ -61,6 +65,22 @@ EXPECTED: dict[str, Failure] = {
     f"test_proxy_config.py::test_bad_proxy_block_is_refused[{DENY_RULE}-only add permissions]":
         Failure("a rule with fewer capabilities", "restricts a wider one"),
     "test_released_state.py::test_every_state_file_has_a_format_version": Failure("origin.json", "`origin.json`"),
+    **{f"test_compat_mode.py::test_value_that_only_vault_agent_understands_is_otherwise_ignored[{name}]":
+       Failure("Invalid: 1 error", WRONG_VALUE) for name in WRONG_VALUES},
+    **{f"test_process_life.py::test_log_settings_that_0_1_0_accepted_do_not_stop_the_start[{name}]":
+       Failure("assert 1 == 0", WRONG_VALUE) for name in WRONG_LOG_SETTINGS},
+    **{f"test_flags.py::test_command_lines_of_earlier_releases_mean_the_same[{name}]":
+       Failure("unknown option ---", "an option with three dashes") for name in ("words2", "words6")},
+    **{f"test_flags.py::test_comment_may_contain_a_bare_carriage_return[{name}-True]":
+       Failure("a CR-only line end", "a carriage return that hides text in a comment") for name in HIDING_COMMENTS},
+    "test_flags.py::test_ca_path_may_be_searchable_but_not_listable": Failure("cannot be listed", "a `ca_path` that cannot be listed"),
+    "test_flags.py::test_log_rotation_keys_apply_only_in_compatibility_mode":
+        Failure("not [PosixPath(", "`log_rotate_max_files` apply in both modes"),
+    "test_compat_mode.py::test_log_in_a_directory_is_named_after_the_program_unless_agent_log_exists":
+        Failure("' starts' in ''", "the log in a directory is always `vault.log` or `bao.log`"),
+    "test_vault_connection.py::test_check_parses_certificates": Failure("is not UTF-8 text", "a file that is not UTF-8"),
+    "test_engine_clients.py::test_status_is_a_table_for_people": Failure("['SECRET', ", ONE_TEXT),
+    "test_status.py::test_terminal_and_pipe_have_their_own_layouts": Failure("leasekeeperd", ONE_TEXT),
 }
 # Tests that must not run at all, such as one whose command line would now contact any agent on the host.
 NOT_RUN: set[str] = set()
