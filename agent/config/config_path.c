@@ -74,6 +74,8 @@ char *config_folder_of(const char *path)
 {
         const char *slash = strrchr(path, '/');
 
+        if (!slash)
+                return mem_strdup(".");
         return mem_strndup(path, slash == path ? 1 : (size_t)(slash - path));
 }
 
