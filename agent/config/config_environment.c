@@ -126,6 +126,22 @@ static const struct {
         {"TLS_SKIP_VERIFY", "did you mean VAULT_SKIP_VERIFY?"},
 };
 
+/* A shell keeps the carriage returns of a file that it reads with ".". None of these values can end in one. */
+static void check_line_ends(struct config_reader *r)
+{
+        static const char *const names[] = {"ADDR",           "CACERT",    "CLIENT_CERT", "CLIENT_KEY",
+                                            "CLIENT_TIMEOUT", "NAMESPACE", "SKIP_VERIFY", "TLS_SERVER_NAME"};
+
+        for (size_t i = 0; i < array_len(names); i++) {
+                const char *full, *value = config_variable(names[i], &full);
+
+                if (value && *value && value[strlen(value) - 1] == '\r')
+                        config_error_at(r, CONFIG_ENVIRONMENT,
+                                        "%s ends in a carriage return; save the file that sets it with LF line ends",
+                                        full);
+        }
+}
+
 void config_check_environment(struct config_reader *r)
 {
         const char *full, *text = config_variable("HEADERS", &full);
@@ -134,6 +150,7 @@ void config_check_environment(struct config_reader *r)
 
         if (error)
                 config_error_at(r, CONFIG_ENVIRONMENT, "%s %s", full, error);
+        check_line_ends(r);
         for (size_t i = 0; i < array_len(ignored); i++)
                 if (config_variable(ignored[i].name, &full))
                         config_ignore_at(r, CONFIG_ENVIRONMENT, full, "%s is ignored: %s", full, ignored[i].advice);

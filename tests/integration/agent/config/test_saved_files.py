@@ -119,3 +119,17 @@ def test_ca_directory_warns_only_of_a_file_that_is_named_like_a_certificate(agen
     (directory / "cacerts").write_bytes(b"\xfe\xed\xfe\xed\0")
     result = agent.edit(f'ca_cert = "{agent.dir}/ca.pem"', 'ca_path = "@/cas"').check()
     assert result.returncode == 0 and "wide.pem: is not UTF-8 text" in result.stdout, result.stdout
+
+
+@pytest.mark.parametrize("name", ["secret-id"])
+def test_credential_file_may_be_named_without_a_directory(agent, name):
+    done = agent.edit(f"{agent.dir}/{name}", name).command("-config", agent.config_file, "-exit-after-auth")
+    assert done.returncode == 0 and (agent.dir / "out").read_bytes() == RENDERED, done.stdout
+
+
+@pytest.mark.parametrize("variable", ["VAULT_ADDR", "VAULT_CACERT", "VAULT_NAMESPACE", "BAO_TLS_SERVER_NAME"])
+@pytest.mark.parametrize("name", ["agent.hcl"])
+def test_variable_from_an_environment_file_with_crlf_is_refused_by_name(agent, name, variable):
+    """A shell's `.` keeps the carriage return."""
+    done = agent.check(env={variable: "value\r"})
+    assert done.returncode == 1 and f"{variable} ends in a carriage return" in done.stdout, done.stdout
