@@ -18,7 +18,7 @@ bool proxy_callers_add(struct proxy_callers *all, const struct config *c, const 
 bool proxy_callers_may_read(const struct proxy_callers *all, const struct config *c, const char *path); /* every one of them */
 
 json_t *proxy_callers_save(const struct proxy_callers *all); /* new */
-/* If saved is NULL, as in the record of release 0.5.0, the callers are inferred from the holder's block. */
+/* If saved is NULL or empty, the callers are inferred from the holder's block. */
 void proxy_callers_load(struct proxy_callers *all, const struct config *c, const struct proxy_holder *holder, const json_t *saved);
 
 #endif
