@@ -2,16 +2,13 @@
 
 import contextlib
 
-import pytest
-
 from driver import DriverError, only
 from scenario import wait_until
 from test_locks import (can_hold_locks, is_held, on_mysql, on_postgresql, release, rotate_and_assert_the_lock_survives, take,
                         wait_for_the_switch)
 
 LOSS = "the advisory lock is lost"
-in_python = pytest.mark.only(
-    condition=lambda driver, server: can_hold_locks(driver) and driver.name.startswith(("sqlalchemy", "psycopg", "django")))
+in_python = only(lambda driver, server: can_hold_locks(driver) and driver.name.startswith(("sqlalchemy", "psycopg", "django")))
 
 
 def create_routine(scenario):
