@@ -26,22 +26,24 @@ def vault():
 
 
 def as_hcl(settings):
-    return "".join(f"# The next setting.\n{key} = " + (f"{{\n{as_hcl(value)}}}" if isinstance(value, dict) else json.dumps(value)) + "\n"
-                   for key, value in settings.items())
+    values = {key: f"{{\n{as_hcl(value)}}}" if isinstance(value, dict) else json.dumps(value) for key, value in settings.items()}
+    return "".join(f"# The next setting.\n{key} = {value}\n" for key, value in values.items())
 
 
 @pytest.fixture
 def agent(scratch, vault, name):
     """Its configuration uses the file with that name."""
     agent = Agent(scratch, vault.address)
-    for source, copy in zip((vault.ca_cert, *vault.client_pair), PEM_FILES):
+    for source, copy in zip((vault.ca_cert, *vault.client_pair), PEM_FILES, strict=True):
         shutil.copy(source, agent.dir / copy)
     token = vault.model.add_token()
-    for file, text in (("source", SOURCE), ("role-id", "role\n"), ("secret-id", "secret\n"), ("token", f"{token}\n"), ("jwt", "a.b.c\n")):
+    texts = {"source": SOURCE, "role-id": "role\n", "secret-id": "secret\n", "token": f"{token}\n", "jwt": "a.b.c\n"}
+    for file, text in texts.items():
         (agent.dir / file).write_text(text, encoding="utf-8")
         (agent.dir / file).chmod(0o600)
     method, keys = METHODS.get(name, APPROLE)
-    settings = {"vault": {"address": vault.address, "ca_cert": "@/ca.pem", "client_cert": "@/client.pem", "client_key": "@/client.key"},
+    settings = {"vault": {"address": vault.address, "ca_cert": "@/ca.pem",
+                          "client_cert": "@/client.pem", "client_key": "@/client.key"},
                 "auto_auth": {"method": {"type": method, "exit_on_err": True, "config": keys}},
                 "state_dir": "@/state", "template": {"source": "@/source", "destination": "@/out"}}
     is_json = name == "agent.json"

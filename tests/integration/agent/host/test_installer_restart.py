@@ -121,7 +121,8 @@ def test_netlink_units_of_1_4_0_are_stopped_only_if_they_are_ours(tmp_path, is_l
     ours, other = tmp_path / "leasekeeperd-netlink.socket", tmp_path / "other.socket"
     ours.touch()
     other.touch()
-    write_program(tmp_path / "systemctl", f'#!/bin/sh\nif [ "$1" = show ]; then echo {ours if is_loaded else other}; else echo "$@"; fi\n')
+    loaded = ours if is_loaded else other
+    write_program(tmp_path / "systemctl", f'#!/bin/sh\nif [ "$1" = show ]; then echo {loaded}; else echo "$@"; fi\n')
     script = (f'mount -t tmpfs none /run; mkdir -p /run/systemd/system; . "{TOP}/systemd/static/restart.sh"\n'
               f"services_remove_netlink {tmp_path}; services_remove_netlink {tmp_path}")
     calls = subprocess.check_output(["unshare", "--mount", "sh", "-euc", script], env={"PATH": f"{tmp_path}:{os.environ['PATH']}"},

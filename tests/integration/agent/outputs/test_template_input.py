@@ -292,7 +292,8 @@ def test_a_wide_encoding_is_refused(agent, encoding):
 
 
 def test_a_latin_1_byte_is_located(agent):
-    assert_refused(agent.check_config(b"\n# caf\xe9\n"), "agent.hcl:2: the file is not UTF-8 text (an invalid byte at line 2, column 6)")
+    assert_refused(agent.check_config(b"\n# caf\xe9\n"),
+                   "agent.hcl:2: the file is not UTF-8 text (an invalid byte at line 2, column 6)")
 
 
 @pytest.mark.parametrize(("text", "cause"), [
