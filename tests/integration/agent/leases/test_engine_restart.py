@@ -12,7 +12,7 @@ import provision
 
 from lease_support import (CALM, Made, accessor, block, put_file, relaunch, run_leasekeeperd, token_lives, under_load,
                            user_of, version_of, versions, wait_for_log, wait_for_only_user, wait_for_other_version)
-from servers import wait_until
+from servers import free_port, wait_until
 
 KILLS = 50
 
@@ -220,6 +220,21 @@ def test_a_damaged_file_of_the_state_is_set_aside_alone(stand):
     assert (made.logins(), made.leases()) == (1, 2)
     assert versions(stand)["tls"] == before["tls"]
     assert os.path.exists(os.path.join(stand.agent.state, "tokens.json.aside"))
+
+
+@pytest.mark.vault
+def test_undoing_a_mistyped_address_recovers_the_only_secret_id(stand):
+    agent = stand.provision(**CALM).make_agent()
+    agent.start()
+    agent.stop()
+    assert not (agent.dir / "secret-id").exists()
+    made, wrong = Made(stand), f"https://127.0.0.1:{free_port()}"
+    agent.edit(agent.address, wrong).launch()
+    wait_until("another tokens file", lambda: all((agent.state / name).exists() for name in ("tokens.json.aside", "tokens.json")))
+    agent.stop()
+    agent.edit(wrong, agent.address).launch().wait_ready()
+    assert made.logins() == 0
+    assert agent.ask("POST", "relogin").status == 200 and made.logins() == 1
 
 
 @pytest.mark.root

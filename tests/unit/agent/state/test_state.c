@@ -210,6 +210,46 @@ static void rule_10_state_of_another_vault_is_set_aside(void **state)
         (void)state;
 }
 
+/* Starts with an identity, and saves `login`. Return: the login that the start has found, or -ENOENT. */
+static int start_and_log_in(const char *identity, int login)
+{
+        struct state *st = opened(identity);
+        cleanup_json json_t *content = NULL;
+        int found = state_load_tokens(st, &content);
+
+        if (found == 0)
+                found = (int)json_integer_value(json_object_get(content, "n"));
+        assert_int_equal(state_save_tokens(st, json_pack("{s:i}", "n", login)), 0);
+        state_free(st);
+        return found;
+}
+
+/* The file may hold the only secret ID, which a mistyped address must not cost. */
+static void rule_10_login_returns_with_its_identity(void **state)
+{
+        assert_int_equal(start_and_log_in("here", 1), -ENOENT);
+        assert_int_equal(start_and_log_in("elsewhere", 2), -ENOENT);
+        assert_int_equal(start_and_log_in("elsewhere", 3), 2);
+        assert_int_equal(start_and_log_in("here", 4), 1);
+        assert_int_equal(start_and_log_in("elsewhere", 5), 3);
+        assert_int_equal(start_and_log_in("third", 6), -ENOENT);
+        (void)state;
+}
+
+static void rule_10_login_does_not_return_after_a_deletion_or_reboot(void **state)
+{
+        cleanup_free char *tokens = mem_printf("%s/tokens.json", where);
+
+        start_and_log_in("here", 1);
+        start_and_log_in("elsewhere", 2);
+        assert_int_equal(unlink(tokens), 0);
+        assert_int_equal(start_and_log_in("here", 3), -ENOENT);
+        overwrite("tokens.json.aside",
+                  "{\"format\":1,\"identity\":\"elsewhere\",\"boot_id\":\"old\",\"content\":{\"n\":2}}");
+        assert_int_equal(start_and_log_in("elsewhere", 4), -ENOENT);
+        (void)state;
+}
+
 static void rule_10_damaged_or_foreign_files_are_set_aside_each_alone(void **state)
 {
         static const char *const texts[] = {
@@ -460,6 +500,9 @@ int main(void)
                 cmocka_unit_test(rule_10_state_belongs_to_the_cluster),
                 cmocka_unit_test_setup_teardown(rule_10_address_moves_in_steps_and_back, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_state_survives_a_new_address_on_a_full_disk, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(rule_10_login_returns_with_its_identity, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(rule_10_login_does_not_return_after_a_deletion_or_reboot, set_up,
+                                                tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_damaged_or_foreign_files_are_set_aside_each_alone, set_up,
                                                 tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_only_names_of_secrets_are_listed, set_up, tear_down),
