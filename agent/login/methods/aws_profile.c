@@ -233,7 +233,8 @@ static int parse_file(struct parser *p, const char *path)
                 return r;
         }
         text = text_encoding_read(secret_bytes(content), secret_len(content));
-        if (text.error_line > 0)
+        /* Other programs share this file, and accept a comment in another encoding. UTF-16 would hide every profile. */
+        if (memchr(text.start, '\0', text.len))
                 p->error = mem_strdup(text.error);
         else
                 read_lines(p, (struct span){text.start, text.start + text.len});

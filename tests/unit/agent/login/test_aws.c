@@ -75,14 +75,14 @@ static void signatures_match_the_published_test_suite(void **state)
 }
 
 /* Returns new text: "ID SECRET TOKEN" or the error. */
-static char *read_profile(const char *content)
+static char *read_profile(const char *content, size_t len)
 {
         char path[] = "/tmp/test-aws.XXXXXX", *result = NULL;
         struct aws_keys keys = {0};
         int fd = mkstemp(path);
 
         assert_true(fd >= 0);
-        assert_int_equal(write(fd, content, strlen(content)), strlen(content));
+        assert_int_equal(write(fd, content, len), len);
         close(fd);
         if (aws_profile_read(path, "default", &keys, &result) == 0)
                 result = mem_printf("%s %s %s", secret_bytes(keys.id), secret_bytes(keys.secret),
@@ -115,12 +115,16 @@ static void profile_is_read_or_its_problem_is_named(void **state)
                 {"[default]\n" KEYS "aws_session_token = t\xc2\xa0\n",
                  "line 4: aws_session_token contains a space, a quote or a character that is not printable ASCII; copy "
                  "the value again"},
-                {"\xff\xfe[", "is not UTF-8 text (an invalid byte at line 1, column 1); save it as UTF-8"},
+                {"# Schl\xfcssel\n[default]\n" KEYS, "id s/+= -"},
+                {"# Schl\xfcssel\n[other]\n" KEYS, "has no profile [default]"},
         };
+        static const char utf16[] = "\xff\xfe[\0";
+        cleanup_free char *refusal = read_profile(utf16, sizeof(utf16) - 1);
 
         (void)state;
+        assert_string_equal(refusal, "is not UTF-8 text (an invalid byte at line 1, column 1); save it as UTF-8");
         for (size_t i = 0; i < array_len(cases); i++) {
-                cleanup_free char *actual = read_profile(cases[i][0]);
+                cleanup_free char *actual = read_profile(cases[i][0], strlen(cases[i][0]));
 
                 assert_string_equal(actual, cases[i][1]);
         }
