@@ -8,7 +8,6 @@
 #include "common/clock.h"
 #include "common/json/json.h"
 
-struct config;
 struct keepers;
 struct secret;
 struct spec;
@@ -45,7 +44,6 @@ bool keepers_await_match(struct store_secret *leaf, struct store_secret *chain, 
 
 /* Return: the secret's last error, borrowed until the next loop iteration, or NULL. *ret_tries counts the failed attempts. */
 const char *keepers_trouble(const struct store_secret *s, unsigned *ret_tries);
-bool keepers_have_retried_enough(const struct config *c, unsigned tries, uint64_t waited_usec); /* for a process that may give up */
 bool keepers_is_absent(const struct store_secret *s); /* Vault answered the last request for the secret with 404. */
 json_t *keepers_leases(const struct store_secret *s); /* new: the snapshot of its current and replaced leases */
 /*

@@ -13,10 +13,25 @@
 
 #define JUDGE_USEC     USEC_PER_SEC
 #define LAST_WAIT_USEC (15 * USEC_PER_SEC) /* for the others, once one has failed for good */
+#define PAUSE_USEC     (USEC_PER_SEC / 4)  /* Vault Agent's first pause, which doubles up to a minute. */
 
 bool render_may_give_up(const struct renders *all)
 {
         return all->group->all->ctx.ends_once_current || all->config->exit_on_failure;
+}
+
+/* Our retries after a 5xx follow each other faster than Vault Agent's, so counting them alone would give up sooner. */
+static bool has_retried_enough(const struct config *c, unsigned tries, uint64_t waited_usec)
+{
+        uint64_t least_usec = 0, pause_usec = PAUSE_USEC;
+
+        if (tries == DEMAND_TRIES_FUTILE)
+                return true;
+        for (unsigned i = 1; c->compat && i < c->vault.tries && least_usec < DEMAND_TRIES_USEC; i++) {
+                least_usec += pause_usec;
+                pause_usec = usec_min(2 * pause_usec, 60 * USEC_PER_SEC);
+        }
+        return waited_usec >= DEMAND_TRIES_USEC || (tries >= c->vault.tries && waited_usec >= least_usec);
 }
 
 /* An exit cannot bring a key back. It would end the exec program, or make every pod unready, although their values still work. */
@@ -56,7 +71,7 @@ static enum outlook outlook_of(const struct render *r, char **ret_why)
         if (t->delivery.state == DELIVERY_WRITTEN)
                 return ctx->ends_once_current && r->cfg->command && t->delivery.actions[0].is_pending ? WAITING : GOOD;
         error = render_fetch_error(r, &name, &tries);
-        if (!error || !keepers_have_retried_enough(ctx->config, tries, usec_sub(clock_boottime_usec(), r->waits_usec)))
+        if (!error || !has_retried_enough(ctx->config, tries, usec_sub(clock_boottime_usec(), r->waits_usec)))
                 return WAITING;
         *ret_why = mem_printf("template %s needs %s: %s", r->cfg->name, name, error);
         return HOPELESS;

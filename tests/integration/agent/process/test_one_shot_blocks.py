@@ -1,4 +1,4 @@
-"""A one-shot run gives up on a required secret block, as it does on a template."""
+"""A one-shot run gives up on a required secret block after five minutes."""
 
 import uuid
 from types import SimpleNamespace
@@ -7,9 +7,11 @@ import pytest
 
 from daemons import Agent, token_file
 from fake_clock import FakeClock
+from oracle import no_sanitizer
 from servers import wait_until
 
 ONE_SHOT = "-exit-after-auth"
+preloads = no_sanitizer("a library is preloaded")
 
 
 def grant(stand, policy, *paths):
@@ -17,44 +19,60 @@ def grant(stand, policy, *paths):
     stand.vault.write(f"sys/policies/acl/{policy}", {"policy": rules})
 
 
-def configure(stand, policy, retries, *blocks):
+def configure(stand, policy, *blocks):
     token = stand.vault.write("auth/token/create", {"policies": [policy], "ttl": "1h"})["auth"]["client_token"]
     agent = Agent(stand.scratch, stand.bao.address, stand.bao.ca_file, login=token_file(token))
-    agent.vault_lines.append(f"retry {{ num_retries = {retries} }}")
+    agent.vault_lines.append("retry { num_retries = -1 }")  # That limit applies only to templates.
     return agent.configure("".join(blocks))
+
+
+def launch_with_clock(stand, agent):
+    clock = FakeClock(SimpleNamespace(agent=agent, scratch=stand.scratch))
+    agent.launch(ONE_SHOT, env=clock.env)
+    return clock
 
 
 def block(name, path, line=""):
     return f'secret "{name}" {{\n path = "{path}"\n {line}\n file "@/{name}.json" {{}}\n}}\n'
 
 
+@preloads
 @pytest.mark.parametrize("status", [403, 404])
-def test_run_fails_after_its_retries(stand, status):
+def test_run_fails_after_five_minutes(stand, status):
     policy, path = uuid.uuid4().hex, stand.provision().names.kv1_path + "-missing"
     grant(stand, policy, path if status == 404 else "other")
-    agent = configure(stand, policy, 1, block("api", path)).launch(ONE_SHOT)
+    agent = configure(stand, policy, block("api", path))
+    clock = launch_with_clock(stand, agent)
+    agent.wait_log(f"({status})")
+    clock.sleep(300)
     assert agent.wait() == 1
-    assert "giving up on api" in agent.log() and agent.log().count(f"({status})") >= 2
+    assert "giving up on api" in agent.log()
 
 
+@preloads
 def test_run_outlasts_a_late_policy_and_ignores_an_optional_block(stand):
     policy, path = uuid.uuid4().hex, stand.provision().names.kv1_path
     stand.vault.write(path, {"key": "first"})
     grant(stand, policy, "other")
-    agent = configure(stand, policy, 12, block("api", path), block("optional", path + "-missing", "required = false")).launch(ONE_SHOT)
+    requests = sum(entry["type"] == "request" for entry in stand.audit(path))
+    agent = configure(stand, policy, block("api", path), block("optional", path + "-missing", "required = false"))
+    clock = launch_with_clock(stand, agent)
     wait_until("a refusal", lambda: any("api:" in line and "(403)" in line for line in agent.log().splitlines()))
+    clock.sleep(60)
+    wait_until("a retry", lambda: sum(entry["type"] == "request" for entry in stand.audit(path)) > requests + 1)
     grant(stand, policy, path)
+    clock.sleep(120)
     assert agent.wait() == 0
     assert "first" in agent.read("api.json")
 
 
+@preloads
 def test_run_fails_if_a_file_cannot_be_written_for_five_minutes(stand):
     policy, path = uuid.uuid4().hex, stand.provision().names.kv1_path
     stand.vault.write(path, {"key": "first"})
     grant(stand, policy, path)
-    agent = configure(stand, policy, 12, block("api", path, 'file "@/raw" { format = "raw"  field = "mistyped" }'))
-    clock = FakeClock(SimpleNamespace(agent=agent, scratch=stand.scratch))
-    agent.launch(ONE_SHOT, env=clock.env)
+    agent = configure(stand, policy, block("api", path, 'file "@/raw" { format = "raw"  field = "mistyped" }'))
+    clock = launch_with_clock(stand, agent)
     agent.wait_log('no field "mistyped"')
     clock.sleep(300)
     assert agent.wait() == 1
