@@ -28,7 +28,7 @@ def pytest_generate_tests(metafunc):
     applies_to = getattr(metafunc.function, "applies_to", lambda driver, server: True)
     metafunc.parametrize(("language", "driver", "server"), [
         pytest.param(language, driver, server, id=f"{driver.name}-{server}", marks=pytest.mark.xdist_group(f"{driver.name}-{server}"))
-        for language in LANGUAGES for driver in language.DRIVERS
+        for language in LANGUAGES for driver in language.DRIVERS if driver.only_in in ("", metafunc.module.__name__)
         for server in (driver.ci if metafunc.config.getoption("ci") else driver.servers)
         if metafunc.config.getoption("server") in (None, server) and applies_to(driver, server)])
 

@@ -12,4 +12,6 @@ def build() -> None:
 DRIVERS = [
     Driver(name="go-sql", command=[str(DRIVER), "sql"], servers=("postgresql", "mysql"), has_get=True),
     Driver(name="go-pgxpool", command=[str(DRIVER), "pgxpool"], servers=("postgresql",), has_get=True),
+    # lib/pq does not end a query when its context ends, unless the server responds.
+    Driver(name="go-libpq", command=[str(DRIVER), "libpq"], servers=("postgresql",), has_get=True, only_in="test_dropped_connections"),
 ]

@@ -7,6 +7,7 @@ from driver import TOP, Driver
 PINNED = str(TOP / "build/python/bin/python")
 DEBIAN = "/usr/bin/python3"  # It has SQLAlchemy 1.4 on Debian 12.
 POSTGRESQL, MYSQL = ("postgresql",), ("mysql",)
+GEVENT = {"script": "gevent_main.py", "only_in": "test_dropped_connections"}
 
 
 def build() -> None:
@@ -14,8 +15,9 @@ def build() -> None:
         raise RuntimeError("build/python is out of date; run: make deps")
 
 
-def python(name, servers, *arguments, interpreter=PINNED, **traits):
-    return Driver(name=name, servers=servers, command=[interpreter, "-B", str(TOP / "tests/clients/pools/python/main.py"), *arguments],
+def python(name, servers, *arguments, interpreter=PINNED, script="main.py", **traits):
+    command = [interpreter, "-B", str(TOP / "tests/clients/pools/python" / script), *arguments]
+    return Driver(name=name, servers=servers, command=command,
                   env={"PYTHONPATH": str(TOP / "common/client/python")}, **traits)
 
 
@@ -36,4 +38,6 @@ DRIVERS = [
     python("psycopg-pool-async", POSTGRESQL, "psycopg", "async", has_get=True, ci=POSTGRESQL),
     python("django-pool", POSTGRESQL, "django", "pool"),
     python("django-persistent", POSTGRESQL + MYSQL, "django", closes_idle=False, ci=MYSQL),
+    sqlalchemy("gevent", POSTGRESQL, "postgresql+psycopg2", **GEVENT),
+    python("django-gevent", POSTGRESQL, "django", closes_idle=False, **GEVENT),
 ]

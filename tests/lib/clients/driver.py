@@ -51,6 +51,7 @@ class Driver:
     overrides_url: bool = False  # It ignores credentials in the URL with a warning, instead of failing.
     closes_idle: bool = True  # False: an idle connection closes only when its thread next uses it.
     parallel_logins: bool = True  # False: the pool opens one connection at a time, even without the library.
+    only_in: str = ""  # The only test module that runs this driver. By default, all do.
 
 
 class DriverError(Exception):

@@ -98,6 +98,13 @@ func (poolTracer) TraceRelease(pool *pgxpool.Pool, data pgxpool.TraceReleaseData
 	defer c.mu.Unlock()
 	c.isIdle, c.pool = true, pool
 	run := func(ctx context.Context, query string) (string, error) {
+		// After a timeout, pgx would wait for the server to close its end, and keep the connection's place in the pool.
+		stream := conn.Conn()
+		defer func() {
+			if ctx.Err() != nil && conn.IsClosed() {
+				stream.Close()
+			}
+		}()
 		results, err := conn.Exec(ctx, query).ReadAll()
 		if err != nil {
 			return "", err

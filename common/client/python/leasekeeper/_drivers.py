@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+import _socket
+import _thread
 import contextlib
+import fcntl
 import inspect
 import os
-import socket
-import threading
+import posix
+import struct
+import sys
+import termios
+import time
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from ._client import start_thread
+# Callers pass a statement to Locks.note() only if its lower-case text has this word. A function would slow down each statement.
+LOCK_WORD = "_lock"
+
+_GUARD_INTERVAL = 0.05  # Seconds.
 
 
 def statement_text(sql: object) -> str:
@@ -20,10 +29,16 @@ def statement_text(sql: object) -> str:
 
 
 def observe_queries(connection: Any, observe: Callable[[str], None]) -> None:
-    """Pass the statements of all cursors to observe(). mysqlclient, PyMySQL and aiomysql send them with query()."""
+    """Pass to observe() each statement of any cursor that may concern a lock or begin a transaction.
+
+    mysqlclient, PyMySQL and aiomysql send all statements with query(). Each further call in it would slow them down.
+    """
     def query(sql: Any, *args: Any, **kwargs: Any) -> Any:
-        observe(sql if type(sql) is str else statement_text(sql))
-        return function(owner(), sql, *args, **kwargs)
+        text = sql.decode("latin-1") if type(sql) is bytes else str(sql)
+        lowered = text.lower()
+        if LOCK_WORD in lowered or "begin" in lowered or "start" in lowered:
+            observe(statement_text(sql))
+        return function(owner(), sql, *args, **kwargs) if args or kwargs else function(owner(), sql)
 
     method = getattr(connection, "query", None)
     if inspect.ismethod(method) and hasattr(method.__self__, "__dict__"):
@@ -39,27 +54,54 @@ def _descriptor(connection: Any) -> int:
     return int((getattr(connection, "_sock", None) or connection._usock).fileno())  # PyMySQL and pg8000
 
 
+def _native(name: str) -> Any:
+    """Return an unpatched function of _thread. A greenlet of gevent or eventlet cannot run while a driver such as psycopg2 blocks."""
+    if monkey := sys.modules.get("gevent.monkey"):
+        return monkey.get_original("_thread", name)
+    if patcher := sys.modules.get("eventlet.patcher"):
+        return getattr(patcher.original("_thread"), name)
+    return getattr(_thread, name)
+
+
+def _has_unread_data(descriptor: int) -> bool:
+    return any(fcntl.ioctl(descriptor, termios.FIONREAD, struct.pack("i", 0)))
+
+
 @contextlib.contextmanager
 def time_limit(connection: Any, seconds: float) -> Iterator[None]:
-    """Break the connection if the block takes too long. The drivers' own ways to cancel a query all wait for the server.
+    """Break the connection if the server leaves the block waiting for that long. The drivers' ways to cancel all wait for the server.
 
-    Raises an exception if the connection is closed or its driver is unknown.
+    The block's error then becomes a TimeoutError. Raises an exception if the connection is closed or its driver is unknown.
     """
-    def guard() -> None:
-        if finished.wait(seconds):
-            os.close(descriptor)
-            return
-        with contextlib.suppress(OSError), socket.socket(fileno=descriptor) as stream:
-            stream.shutdown(socket.SHUT_RDWR)
+    has_expired, finished = False, _native("allocate_lock")()
 
-    finished = threading.Event()
+    def guard() -> None:
+        """This runs in a native thread, so it uses _socket and posix, which gevent does not patch."""
+        nonlocal has_expired
+        deadline = time.monotonic() + seconds
+        with contextlib.suppress(OSError):
+            while not finished.acquire(timeout=_GUARD_INTERVAL):
+                if _has_unread_data(descriptor):  # The server has responded, but the program's event loop is busy.
+                    deadline = time.monotonic() + seconds
+                elif time.monotonic() >= deadline:
+                    has_expired = True
+                    with contextlib.closing(_socket.socket(fileno=os.dup(descriptor))) as stream:
+                        stream.shutdown(_socket.SHUT_RDWR)
+                    break
+        posix.close(descriptor)
+
+    finished.acquire()
     descriptor = os.dup(_descriptor(connection))  # The driver may close its own, whose number could then be reused.
     try:
-        start_thread("time-limit", guard)
+        _native("start_new_thread")(guard, ())
     except RuntimeError:  # The process has too many threads.
         os.close(descriptor)
         raise
     try:
         yield
+    except Exception as error:
+        if has_expired:
+            raise TimeoutError(f"the server did not respond within {seconds:g} s") from error
+        raise
     finally:
-        finished.set()
+        finished.release()

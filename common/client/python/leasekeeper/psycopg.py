@@ -16,7 +16,8 @@ from psycopg.rows import tuple_row
 from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed, pool as sync_module, pool_async as async_module
 
 from ._client import Client
-from ._locks import LOCK_WORD, LockingSession
+from ._drivers import LOCK_WORD
+from ._locks import LockingSession
 from ._protocol import Error
 from ._rotation import Credentials, Rotation, awaitable, call_in_parallel, call_in_thread, call_on_loop, run_blocking, try_statement
 

@@ -50,7 +50,9 @@ type load struct {
 
 func main() {
 	slog.SetLogLoggerLevel(slog.LevelDebug)
-	open := map[string]func(*leasekeeper.Client, map[string]string) (pool, error){"sql": openSQL, "pgxpool": openPgx}[os.Args[1]]
+	open := map[string]func(*leasekeeper.Client, map[string]string) (pool, error){
+		"sql": openSQL, "libpq": openLibPQ, "pgxpool": openPgx,
+	}[os.Args[1]]
 	pools := map[string]*namedPool{}
 	oneLine := strings.NewReplacer("\n", " ", "\t", " ")
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {

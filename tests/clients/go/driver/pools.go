@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq"
 
 	"leasekeeper"
 	"leasekeeper/lkpgx"
@@ -26,7 +27,8 @@ func dsn(settings map[string]string) (driverName, dsn string) {
 		return "mysql", fmt.Sprintf("%sunix(%s)/%s", credentials, settings["db_socket"], settings["database"])
 	}
 	hosts := slices.Repeat([]string{settings["host"] + ":" + settings["port"]}, number(cmp.Or(settings["hosts"], "1")))
-	return "pgx", fmt.Sprintf("postgres://%s%s/%s?sslmode=disable", credentials, strings.Join(hosts, ","), settings["database"])
+	driverName = cmp.Or(settings["sql_driver"], "pgx")
+	return driverName, fmt.Sprintf("postgres://%s%s/%s?sslmode=disable", credentials, strings.Join(hosts, ","), settings["database"])
 }
 
 type rows interface {
@@ -74,6 +76,11 @@ func openSQL(client *leasekeeper.Client, settings map[string]string) (pool, erro
 		db.SetMaxIdleConns(0)
 	}
 	return sqlPool{db}, nil
+}
+
+func openLibPQ(client *leasekeeper.Client, settings map[string]string) (pool, error) {
+	settings["sql_driver"] = "postgres"
+	return openSQL(client, settings)
 }
 
 func (p sqlPool) begin(ctx context.Context) (transaction, error) {

@@ -10,7 +10,8 @@ from leasekeeper._rotation import default_client
 
 TIMEOUT = 60
 SHARED_LOOP = asyncio.new_event_loop()
-threading.Thread(target=SHARED_LOOP.run_forever, daemon=True).start()
+if "gevent" not in sys.modules:  # Django refuses to run in the thread of an event loop, and all greenlets share one thread.
+    threading.Thread(target=SHARED_LOOP.run_forever, daemon=True).start()
 
 
 def on_shared_loop(awaitable):

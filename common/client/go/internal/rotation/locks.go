@@ -17,8 +17,8 @@ const (
 
 	// Drivers close a connection whose query times out, which releases its locks, so this timeout is long.
 	lockCheckTimeout = 30 * time.Second
-	// This timeout applies if no lock is known. It is short, because a firewall may have dropped the idle connection.
-	lockCountTimeout = 5 * time.Second
+	// This timeout applies if no lock is known. A firewall may have dropped the idle connection, and a request may be waiting.
+	lockCountTimeout = time.Second
 	// A connection is checked after this many new names, so that they do not pile up.
 	lockBatch = 64
 
@@ -198,6 +198,9 @@ func (l *Locks) PrepareToClose(session *Session, run QueryValue, isPostgreSQL bo
 		if count, err := run(ctx, "SELECT CONCAT("+postgreSQLTest+")"); err == nil && count != "0" {
 			l.add(postgreSQLTest)
 			l.check(session, run)
+		} else if err != nil && ctx.Err() != nil {
+			session.rotator.stream.Log.Warn("leasekeeper: closing a retired connection that did not respond; this releases "+
+				"any advisory lock that the pool has not seen", "timeout", lockCountTimeout, "version", session.version.id)
 		}
 	}
 	if l.KeepOpen(session) {
@@ -232,7 +235,7 @@ func (l *Locks) OnReturn(session *Session, run QueryValue) {
 	}
 }
 
-// QueryValue returns the first value of a query.
+// QueryValue returns the first value of a query. It must return when ctx ends, even if the server never responds.
 type QueryValue func(ctx context.Context, query string) (string, error)
 
 // check forgets the locks that the session no longer holds. If its query fails, the locks count as held until the next check.

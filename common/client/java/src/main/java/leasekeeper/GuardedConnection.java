@@ -22,7 +22,8 @@ import org.slf4j.LoggerFactory;
 final class GuardedConnection implements InvocationHandler {
     private static final Logger LOG = LoggerFactory.getLogger(Leasekeeper.class);
     private static final int CHECK_TIMEOUT_MS = 30_000; // A timeout closes the connection, which releases its locks.
-    private static final int COUNT_TIMEOUT_MS = 5_000; // No lock is known, and a firewall may have dropped the idle connection.
+    // This timeout applies if no lock is known. A firewall may have dropped the idle connection, and a request may be waiting.
+    private static final int COUNT_TIMEOUT_MS = 1_000;
     private static final long RETRY_NS = TimeUnit.SECONDS.toNanos(1);
 
     private final Connection connection;
@@ -227,9 +228,14 @@ final class GuardedConnection implements InvocationHandler {
 
     /** Most connections have no lock, so a failure of this query must not hold up the rotation. */
     private boolean hasLocks(String countQuery, boolean ifUnknown) {
+        long start = System.nanoTime();
         try {
             return !"0".equals(queryValue(countQuery, COUNT_TIMEOUT_MS));
         } catch (SQLException e) {
+            if (System.nanoTime() - start >= TimeUnit.MILLISECONDS.toNanos(COUNT_TIMEOUT_MS)) {
+                LOG.warn("closing a retired connection that did not respond within {} ms; "
+                        + "this releases any advisory lock that the pool has not seen", COUNT_TIMEOUT_MS);
+            }
             return ifUnknown;
         }
     }
