@@ -51,6 +51,7 @@ static void proxy_done(struct config_proxy *p)
 static void vault_done(struct config_vault *v)
 {
         mem_free(v->address);
+        mem_free(v->redirecting_variable);
         mem_free(v->ca_cert);
         mem_free(v->ca_path);
         mem_free(v->client_cert);

@@ -314,6 +314,28 @@ def test_it_ends_if_vault_hangs(scratch, path):
         assert "no response within 15s" in check(agent, 1)["login"]
 
 
+@pytest.mark.parametrize("variable", ["VAULT_ADDR", "BAO_ADDR"])
+@pytest.mark.parametrize("mode", [None, "agent"])
+def test_exported_address_of_another_vault_gets_no_request(site, variable, mode):
+    agent = site.agent(template("out", "text"), mode=mode)
+    with FakeVault(tls=False) as other:
+        agent.env[variable] = other.address
+        login = check(agent, 1)["login"]
+        assert other.requests() == []
+        assert f"{variable} names another Vault" in login and f"-address={other.address}" in login
+    del agent.env[variable]
+    assert check(agent, 3)["login"].startswith("ok")
+
+
+@pytest.mark.parametrize("configured", ['address = "{0}"', 'address = ["http://127.0.0.1:1", "{0}/"]', ""])
+def test_exported_address_is_used_unless_the_file_names_another(scratch, configured):
+    with FakeVault(tls=False) as vault:
+        agent = Agent(scratch, vault.address).configure(template("out", "text"))
+        agent.edit(f'address = "{vault.address}"', configured.format(vault.address))
+        agent.env["VAULT_ADDR"] = f"{vault.address}/"
+        assert check(agent, 3)["login"].startswith("ok")
+
+
 def test_token_of_a_running_agent_survives_a_check_through_its_proxy(site):
     address = f"127.0.0.1:{free_port()}"
     reference = site.agent(f'api_proxy {{ use_auto_auth_token = "force" }}\n'
@@ -322,8 +344,7 @@ def test_token_of_a_running_agent_survives_a_check_through_its_proxy(site):
     reference.edit("auto_auth {", 'auto_auth {\n sink "file" { config = { path = "@/sink" } }').start()
     token = reference.wait_file("sink")[0]
     agent = site.agent(template("out", KV), mode="agent")
-    agent.env["VAULT_ADDR"] = f"http://{address}"
-    login = check(agent, 3)["login"]
+    login = check(agent, 3, f"-address=http://{address}")["login"]
     assert site.root.with_token(token).raw("GET", "auth/token/lookup-self")[0] == 200
     assert login.endswith(f"the check's token expires by itself; Vault's address is http://{address}")
 
