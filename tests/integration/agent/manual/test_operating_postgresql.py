@@ -54,6 +54,20 @@ def logs_in(pool, user):
     return done.returncode == 0
 
 
+@contextlib.contextmanager
+def open_session(pool, user):
+    """Yield a function that returns whether this session can still read a table."""
+    command = [program("psql"), "-XAtqh", pool.host, "-p", str(pool.port), "-U", user["username"], pool.database]
+    with subprocess.Popen(command, env={"PGPASSWORD": user["password"]}, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True) as psql:
+        def works():
+            print("SELECT 'works' FROM (SELECT count(*) FROM ledger) AS t;", file=psql.stdin, flush=True)
+            return psql.stdout.readline() == "works\n"
+
+        assert works()
+        yield works
+
+
 class Site:
     """A server of its own, because the query drops the users of every role. The agent keeps a user of each of two roles alive."""
 
@@ -107,9 +121,13 @@ def test_user_that_a_restore_has_revived_is_dropped_and_live_users_stay(scratch,
         sh(pool, "psql -X -f roles.sql")
         assert logs_in(pool, revived) and not logs_in(pool, site.get("db"))
 
-        sh(pool, code(TASK, "leasekeeper rotate"))
-        site.wait_for_one_ttl(revived)
-        site.assert_query_leaves(handmade, without_expiry)
+        with open_session(pool, revived) as revived_works, open_session(pool, similar) as similar_works:
+            sh(pool, code(TASK, "leasekeeper rotate"))
+            site.wait_for_one_ttl(revived)
+            assert revived_works()
+            site.assert_query_leaves(handmade, without_expiry)
+            wait_until("the dropped user's session to end", lambda: not revived_works())
+            assert similar_works()
         assert site.get("similar") == similar
 
 
