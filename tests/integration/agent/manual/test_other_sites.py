@@ -122,7 +122,7 @@ def issuer():
         server.shutdown()
 
 
-def test_jwt_login_admits_only_the_subject_and_keeps_the_file(reader, issuer):
+def test_jwt_login_admits_only_the_listed_subjects_and_keeps_the_file(reader, issuer):
     jwt = reader.home / "jwt"
     jwt.touch(0o600)
     jwt.write_text(issuer.sign("web1"))
@@ -132,7 +132,12 @@ def test_jwt_login_admits_only_the_subject_and_keeps_the_file(reader, issuer):
     output_of(reader, "leasekeeper relogin")
     assert jwt.exists() and output_of(reader, HELLO) == "Hello from Vault"
 
-    for other in issuer.sign("web2"), issuer.sign("web1", audience="other"):
+    jwt.write_text(issuer.sign("web2"))
+    assert "[notes]" in output_of(reader, commands.partition("\n")[2])
+    jwt.write_text(issuer.sign("web1"))
+    output_of(reader, "leasekeeper relogin")
+
+    for other in issuer.sign("web3"), issuer.sign("web1", audience="other"):
         jwt.write_text(other)
         assert "auth/jwt/login" in reader.run(commands.partition("\n")[2]).stderr
 
