@@ -235,8 +235,9 @@ def bare_host(reader, scratch):
 def test_getting_started_on_a_host_without_systemd(bare_host, reader):
     section = section_of(PAGE, "without systemd")
     accounts, secret_id, start = blocks_in(section)
-    for _ in range(2):
-        bare_host.sh(accounts)
+    bare_host.sh(accounts)
+    bare_host.sh("gpasswd --delete leasekeeper leasekeeper-clients")  # The Debian package creates the user without this group.
+    bare_host.sh(accounts)
     tutorial = replace_all(pathlib.Path(TOP, TUTORIAL).read_text(), {
         SECRET_ID: secret_id,
         'secret_id_file_path = "/run/credentials/leasekeeperd.service/secret-id"': code_in(section, "secret_id_file_path"),
