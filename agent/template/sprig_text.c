@@ -277,11 +277,16 @@ static struct value empty(struct run *r, struct value *a, size_t len)
 
 static struct value coalesce(struct run *r, struct value *a, size_t len)
 {
+        struct value none = {.type = VALUE_NIL};
+
         (void)r;
-        for (size_t i = 0; i < len; i++)
+        for (size_t i = 0; i < len; i++) {
                 if (value_truth(a[i]))
                         return a[i];
-        return (struct value){.type = VALUE_NIL};
+                if (a[i].miss) /* A nil is printed as <no value>, so it must keep the mark of a missing key. */
+                        none.miss = a[i].miss;
+        }
+        return none;
 }
 
 static struct value any(struct run *r, struct value *a, size_t len)

@@ -111,6 +111,8 @@ static void printed_key_is_named_with_its_place_and_path(void **state)
                 "{{ $v := $d.x }}{{ urlquery $v }}",
                 "{{ or $d.y $d.x }}",
                 "{{ $d.y | sprig_default $d.x }}",
+                "{{ sprig_coalesce $d.y $d.x }}",
+                "{{ sprig_coalesce $d.x `` }}",
                 "{{ sprig_dict `a` (sprig_list 1 $d.x) | toYAML }}",
                 "{{ sprig_list 1 $d.x }}",
                 "{{ (sprig_dict `a` $d.x `b` $d.y).a }}",
