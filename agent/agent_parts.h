@@ -73,6 +73,7 @@ struct agent {
         struct loop_timer *look_timer, *extend_timer;
         uint64_t start_usec;
         uint64_t provisioning_usec; /* Until then, an empty required file or a missing credential file delays the boot. */
+        uint64_t output_failed_usec; /* Since then, a one-shot run has failed to write a required output. 0 if it has not. */
         enum agent_phase phase;
         bool ready, looking;
         bool was_healthy; /* Health has returned 200. An agent with a failing template does so without ever being ready. */

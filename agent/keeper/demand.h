@@ -44,6 +44,8 @@ bool keepers_await_match(struct store_secret *leaf, struct store_secret *chain, 
 
 /* Return: the secret's last error, borrowed until the next loop iteration, or NULL. *ret_tries counts the failed attempts. */
 const char *keepers_trouble(const struct store_secret *s, unsigned *ret_tries);
+/* Return: how long the requests for the secret have been failing. A wait for the login does not count. */
+uint64_t keepers_failing_usec(const struct store_secret *s);
 bool keepers_is_absent(const struct store_secret *s); /* Vault answered the last request for the secret with 404. */
 json_t *keepers_leases(const struct store_secret *s); /* new: the snapshot of its current and replaced leases */
 /*

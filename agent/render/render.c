@@ -73,13 +73,13 @@ void render_on_secret(struct dependency *d, enum store_change change)
                 on_input(r);
 }
 
-const char *render_fetch_error(const struct render *r, const char **ret_name, unsigned *ret_tries)
+const char *render_fetch_error(const struct render *r, const struct store_secret **ret_secret, unsigned *ret_tries)
 {
         for (const struct dependency *d = r->target.dependencies; d; d = d->next) {
                 const char *error = d->is_missing ? dependency_error(d, ret_tries) : NULL;
 
                 if (error) {
-                        *ret_name = store_name(d->secret);
+                        *ret_secret = d->secret;
                         return error;
                 }
         }

@@ -60,7 +60,7 @@ void render_on_secret(struct dependency *d, enum store_change change);
 uint64_t render_stamp(const struct target *t, bool *is_missing);
 void render_done(struct target *t, bool is_removed);
 /* Return: borrowed: why a secret that it waits for cannot be fetched; NULL if none fails. */
-const char *render_fetch_error(const struct render *r, const char **ret_name, unsigned *ret_tries);
+const char *render_fetch_error(const struct render *r, const struct store_secret **ret_secret, unsigned *ret_tries);
 
 /* --- render_record.c --- */
 json_t *render_describe(const struct target *t, bool is_writing);

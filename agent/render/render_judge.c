@@ -53,7 +53,9 @@ static enum outlook outlook_of(const struct render *r, char **ret_why)
 {
         const struct target *t = &r->target;
         const struct output_context *ctx = &t->group->all->ctx;
-        const char *error = t->error, *name = NULL;
+        const struct store_secret *secret = NULL;
+        const char *error = t->error;
+        uint64_t waited_usec;
         unsigned tries = 0;
 
         if (ctx->ends_once_current ? !t->is_required : !r->cfg->error_is_fatal)
@@ -70,10 +72,13 @@ static enum outlook outlook_of(const struct render *r, char **ret_why)
         }
         if (t->delivery.state == DELIVERY_WRITTEN)
                 return ctx->ends_once_current && r->cfg->command && t->delivery.actions[0].is_pending ? WAITING : GOOD;
-        error = render_fetch_error(r, &name, &tries);
-        if (!error || !has_retried_enough(ctx->config, tries, usec_sub(clock_boottime_usec(), r->waits_usec)))
+        error = render_fetch_error(r, &secret, &tries);
+        if (!error)
                 return WAITING;
-        *ret_why = mem_printf("template %s needs %s: %s", r->cfg->name, name, error);
+        waited_usec = usec_min(usec_sub(clock_boottime_usec(), r->waits_usec), keepers_failing_usec(secret));
+        if (!has_retried_enough(ctx->config, tries, waited_usec))
+                return WAITING;
+        *ret_why = mem_printf("template %s needs %s: %s", r->cfg->name, store_name(secret), error);
         return HOPELESS;
 }
 

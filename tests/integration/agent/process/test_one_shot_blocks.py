@@ -1,5 +1,6 @@
 """A one-shot run gives up on a required secret block after five minutes."""
 
+import itertools
 import uuid
 from types import SimpleNamespace
 
@@ -9,6 +10,7 @@ from daemons import Agent, token_file
 from fake_clock import FakeClock
 from oracle import no_sanitizer
 from servers import wait_until
+from vault import FakeVault
 
 ONE_SHOT = "-exit-after-auth"
 preloads = no_sanitizer("a library is preloaded")
@@ -74,6 +76,25 @@ def test_run_fails_if_a_file_cannot_be_written_for_five_minutes(stand):
     agent = configure(stand, policy, block("api", path, 'file "@/raw" { format = "raw"  field = "mistyped" }'))
     clock = launch_with_clock(stand, agent)
     agent.wait_log('no field "mistyped"')
-    clock.sleep(300)
+    # The five minutes begin when the agent next checks its outputs, which it does not log.
+    times = itertools.count(300, 300)
+    wait_until("the agent to give up", lambda: "giving up: writing " in agent.log() or clock.sleep(next(times)))
     assert agent.wait() == 1
-    assert "giving up: writing " in agent.log()
+
+
+@preloads
+@pytest.mark.parametrize("output", [
+    block("api", "kv/app"),
+    'template {\n destination = "@/api.json"\n contents = "{{ (secret `kv/app`).Data | toJSON }}"\n}\n'], ids=["block", "template"])
+def test_wait_for_a_sealed_vault_does_not_use_up_the_retries(scratch, output):
+    with FakeVault(tls=False) as vault:
+        vault.model.kv["kv/app"] = {"key": "first"}
+        vault.script("kv/app", [{"status": 500, "times": 2}])
+        vault.seal()
+        agent = Agent(scratch, vault.address).configure(output)
+        clock = launch_with_clock(SimpleNamespace(scratch=scratch), agent)
+        agent.wait_log("sealed")
+        clock.sleep(305)
+        vault.unseal()
+        assert agent.wait() == 0, agent.log()
+        assert "first" in agent.read("api.json")
