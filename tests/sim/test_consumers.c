@@ -411,6 +411,49 @@ static void rule_15_reject_of_another_consumer_stays_also_over_a_restart(void **
         assert_int_equal(world.leases, 2);
 }
 
+#define LOOKUP "sys/leases/lookup"
+
+/* A program starts and fails every two seconds. Return: the number of lookups in that time. */
+static unsigned crash_loop(unsigned seconds)
+{
+        unsigned before = world_asked(LOOKUP);
+
+        for (unsigned elapsed = 0; elapsed < seconds; elapsed += 2) {
+                assert_int_equal(store_reject(world_store(), db(), UID, "a", receive("a"), STORE_EXITED), 0);
+                world_run_for(2);
+        }
+        return world_asked(LOOKUP) - before;
+}
+
+static void rule_15_crash_loop_costs_one_lookup_a_minute_and_no_lease(void **state)
+{
+        (void)state;
+        start("verify = 0");
+        assert_int_equal(crash_loop(80), 5);
+        assert_in_range(crash_loop(3600), 50, 60);
+        assert_int_equal(world.leases, 1);
+        world.lease[0].revoked_s = world.now_s;
+        crash_loop(62);
+        assert_int_equal(world.leases, 2);
+
+        world_run_for(125);
+        assert_int_equal(crash_loop(6), 2);
+}
+
+/* The first lookup comes while Vault is still revoking the lease, and the program is started only once more. */
+static void rule_15_early_report_of_an_exit_is_postponed(void **state)
+{
+        (void)state;
+        start("verify = 0");
+        assert_int_equal(crash_loop(2), 1);
+        world.lease[0].revoked_s = world.now_s;
+        assert_int_equal(crash_loop(2), 0);
+        world_run_for(2);
+        assert_int_equal(world.leases, 2);
+        world_run_for(300);
+        assert_int_equal(world_asked(LOOKUP), 2);
+}
+
 static void rule_15_withdrawn_reject_leaves_the_operators_rotation(void **state)
 {
         (void)state;
@@ -677,6 +720,10 @@ int main(void)
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_15_reject_of_another_consumer_stays_also_over_a_restart,
                                                 world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_crash_loop_costs_one_lookup_a_minute_and_no_lease, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_15_early_report_of_an_exit_is_postponed, world_setup,
+                                                world_teardown),
                 cmocka_unit_test_setup_teardown(rule_15_withdrawn_reject_leaves_the_operators_rotation, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_15_operators_rotation_behind_a_reject_is_saved, world_setup,

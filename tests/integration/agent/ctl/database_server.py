@@ -2,6 +2,7 @@
 
 Its argument is the database's socket, and it has no handler for SIGTERM. /bug always fails, /slow waits for the file `finish`, and
 /activation responds with $LISTEN_FDS. While the file `maintenance` exists, every request fails; while `stuck` exists, /health waits.
+If `migrates` exists, the server also logs in before it listens, and exits if that fails. With `retries`, it tries again instead.
 """
 
 import http.server
@@ -47,4 +48,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
+while Path("migrates").exists() and not can_log_in():
+    if not Path("retries").exists():
+        sys.exit(3)
+    time.sleep(0.2)
 http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()

@@ -1,9 +1,11 @@
 """A server under leasekeeper exec -overlap whose database user was revoked, and servers that fail for other reasons."""
 
+import subprocess
 from pathlib import Path
 
 import pytest
 
+from daemons import base_env, bin_dir
 from servers import wait_until
 from test_exec_relay import OVERLAP, Service
 
@@ -52,6 +54,44 @@ def test_server_recovers_from_a_revocation(service):
     assert service.get() == FAILED
     service.wait_for_only(service.wait_for_recovery(old))
     assert (service.stand.mints(), len(service.starts())) == (2, 2)
+
+
+@pytest.mark.parametrize("options", [OVERLAP, ()], ids=" ".join)
+def test_server_that_exits_on_a_refused_login_recovers(service, options):
+    old = service.start(*options)
+    service.process.stop()
+    service.revoke()
+    (service.dir / "migrates").touch()
+    service.launch(*options)
+    assert service.exit_status() == 3
+    wait_until("a new user", lambda: service.stand.users() - {old})
+    service.launch(*options)
+    wait_until("the third start", lambda: len(service.starts()) == 3)
+    assert service.stand.users() == {service.get()} and service.stand.mints() == 2
+
+
+@pytest.mark.slow
+def test_server_that_never_becomes_ready_recovers(service):
+    old = service.start(*OVERLAP)
+    service.process.stop()
+    service.revoke()
+    (service.dir / "migrates").touch()
+    (service.dir / "retries").touch()
+    service.launch(*OVERLAP)
+    wait_until("a successor", lambda: len(service.starts()) == 3, 120)
+    service.wait_for_only(service.wait_for_recovery(old))
+
+
+@pytest.mark.parametrize("options", [("-on-change", "restart"), ()], ids=["worker", "job"])
+def test_failure_of_a_program_without_a_relay_reveals_a_revocation(service, options):
+    stand = service.stand
+    (old,) = stand.users()
+    service.revoke()
+    command = [f"{bin_dir()}/leasekeeper", "-socket", stand.agent.socket, "exec", "-env", "U=db.username", *options, "--", "false"]
+    assert subprocess.run(command, env=base_env(), check=False).returncode == 1
+    assert "crashed" not in service.health() + stand.agent.log()
+    wait_until("a new user", lambda: stand.users() - {old})
+    assert stand.mints() == 2
 
 
 @pytest.mark.ci("a request waits for the successor for at most 10 s")
