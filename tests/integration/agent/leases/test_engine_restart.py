@@ -223,16 +223,19 @@ def test_a_damaged_file_of_the_state_is_set_aside_alone(stand):
 
 
 @pytest.mark.vault
-def test_undoing_a_mistyped_address_recovers_the_only_secret_id(stand):
+@pytest.mark.parametrize("mistakes", [1, 3])
+def test_undoing_a_mistyped_address_recovers_the_only_secret_id(stand, mistakes):
     agent = stand.provision(**CALM).make_agent()
     agent.start()
     agent.stop()
     assert not (agent.dir / "secret-id").exists()
-    made, wrong = Made(stand), f"https://127.0.0.1:{free_port()}"
-    agent.edit(agent.address, wrong).launch()
-    wait_until("another tokens file", lambda: all((agent.state / name).exists() for name in ("tokens.json.aside", "tokens.json")))
-    agent.stop()
-    agent.edit(wrong, agent.address).launch().wait_ready()
+    made, address = Made(stand), agent.address
+    for _ in range(mistakes):
+        previous, address = address, f"https://127.0.0.1:{free_port()}"
+        agent.edit(previous, address).launch()
+        agent.wait_log("put a fresh secret-id there")
+        agent.stop()
+    agent.edit(address, agent.address).launch().wait_ready()
     assert made.logins() == 0
     assert agent.ask("POST", "relogin").status == 200 and made.logins() == 1
 

@@ -236,6 +236,55 @@ static void rule_10_login_returns_with_its_identity(void **state)
         (void)state;
 }
 
+/* Starts with an identity, and saves the JSON text `saved` unless it is NULL. Return: whether the start has found `expected`. */
+static bool start_finds(const char *identity, const char *expected, const char *saved)
+{
+        cleanup_json json_t *content = NULL, *wanted = expected ? json_loads(expected, 0, NULL) : NULL;
+        struct state *st = opened(identity);
+        bool is_found = state_load_tokens(st, &content) == 0 && json_equal(content, wanted);
+
+        if (saved)
+                assert_int_equal(state_save_tokens(st, json_loads(saved, 0, NULL)), 0);
+        state_free(st);
+        return is_found;
+}
+
+#define LOGGED_IN "{\"tokens\":[{\"renew_usec\":1}],\"kept\":\"id\",\"seen\":\"file\"}"
+
+static void rule_10_login_survives_several_wrong_addresses(void **state)
+{
+        static const char *const logins[] = {LOGGED_IN, "{\"kept\":\"id\",\"seen\":\"file\"}"};
+        /* A start with a wrong address saves no credential, or the one from a file that has not changed. */
+        static const char *const mistakes[] = {"{\"tokens\":[],\"role\":\"r\"}",
+                                               "{\"wrapping\":\"file\",\"seen\":\"file\"}", NULL};
+
+        for (size_t i = 0; i < array_len(logins); i++) {
+                for (size_t j = 0; j < array_len(mistakes); j++) {
+                        start_finds("here", NULL, logins[i]);
+                        assert_false(start_finds("first", logins[i], mistakes[j]));
+                        assert_false(start_finds("second", logins[i], mistakes[j]));
+                        assert_false(start_finds("third", logins[i], mistakes[j]));
+                        assert_true(start_finds("here", logins[i], NULL));
+                }
+        }
+        (void)state;
+}
+
+/* After a real move, the login to protect is that for the new address. */
+static void rule_10_newer_login_replaces_the_one_set_aside(void **state)
+{
+        static const char *const logins[] = {LOGGED_IN, "{\"kept\":\"new\",\"seen\":\"new\"}",
+                                             "{\"wrapping\":\"new\",\"seen\":\"new\"}"};
+
+        for (size_t i = 0; i < array_len(logins); i++) {
+                start_finds("old", NULL, LOGGED_IN);
+                start_finds("new", NULL, logins[i]);
+                start_finds("wrong", NULL, "{}");
+                assert_true(start_finds("new", logins[i], NULL));
+        }
+        (void)state;
+}
+
 static void rule_10_login_does_not_return_after_a_deletion_or_reboot(void **state)
 {
         cleanup_free char *tokens = mem_printf("%s/tokens.json", where);
@@ -497,6 +546,8 @@ int main(void)
                 cmocka_unit_test_setup_teardown(rule_10_folder_of_somebody_else_is_refused, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_second_agent_is_refused, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_state_of_another_vault_is_set_aside, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(rule_10_login_survives_several_wrong_addresses, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(rule_10_newer_login_replaces_the_one_set_aside, set_up, tear_down),
                 cmocka_unit_test(rule_10_state_belongs_to_the_cluster),
                 cmocka_unit_test_setup_teardown(rule_10_address_moves_in_steps_and_back, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_state_survives_a_new_address_on_a_full_disk, set_up, tear_down),
