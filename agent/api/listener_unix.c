@@ -94,12 +94,28 @@ static void warn_if_group_loses_access(struct config_reader *r, const struct lis
                                l->address, (unsigned)(st->st_mode & 0777), (unsigned)l->socket_mode);
 }
 
+/* Such a socket exists to be mounted, and a container must mount the whole directory to follow a restart of the agent. */
+static void warn_if_state_is_beside(struct config_reader *r, const struct listener *l)
+{
+        cleanup_free char *directory = config_folder_of(l->address);
+        const char *state_dir = r->config->state_dir;
+
+        if (!l->consumers_only || !state_dir)
+                return;
+        if (strcmp(state_dir, directory) == 0 || config_lies_in(state_dir, directory))
+                config_warn_at(r, l->where,
+                               "root in a container that mounts %.200s can read the Vault token in state_dir %.200s; "
+                               "give this consumers_only socket a directory of its own, and mount only that",
+                               directory, state_dir);
+}
+
 void listener_check_machine(struct config_reader *r, const struct listener *l)
 {
         struct stat st;
 
         if (!l->metrics_only)
                 config_check_unix_callers(r, l->where, l->kind->is_for_units);
+        warn_if_state_is_beside(r, l);
         if (getenv("LISTEN_FDS") || l->address[0] != '/') /* a service manager makes its sockets as it likes */
                 return;
         if (lstat(l->address, &st) < 0) {

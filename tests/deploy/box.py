@@ -39,7 +39,7 @@ done"""
 # loopback are the same for both; without NET_ADMIN the box cannot change it.
 BOX_FLAGS = ["--cgroupns=host", "-v", "/sys/fs/cgroup:/sys/fs/cgroup:rw", "--cap-add", "SYS_ADMIN", "--cap-add", "SYS_PTRACE",
              "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined", "--network", "host",
-             "--tmpfs", "/run:exec", "--tmpfs", "/tmp:exec", "--stop-signal", "SIGRTMIN+3", "-e", "container=docker"]
+             "--tmpfs", "/tmp:exec", "--stop-signal", "SIGRTMIN+3", "-e", "container=docker"]
 BOX_COMMAND = ["-c", "mount --make-rshared / && exec /sbin/init"]
 
 
@@ -229,8 +229,11 @@ class Machine:
 class Box(Machine):
     """A container. One shell runs all commands, because docker exec costs far more than most of them."""
 
-    def __init__(self, image):
-        self.name = run("docker", "run", "-d", "--pull", "never", *BOX_FLAGS, "--entrypoint", "/bin/sh", image,
+    def __init__(self, image, run_dir=None):
+        """run_dir is a directory on a tmpfs of the host. It becomes the box's /run, so that other containers can mount parts of it."""
+        self.run_dir = run_dir
+        runtime = ["-v", f"{run_dir}:/run"] if run_dir else ["--tmpfs", "/run:exec"]
+        self.name = run("docker", "run", "-d", "--pull", "never", *BOX_FLAGS, *runtime, "--entrypoint", "/bin/sh", image,
                         *BOX_COMMAND).strip()[:12]
         self._open_shell()
 
@@ -250,9 +253,13 @@ class Box(Machine):
     def copy_in(self, source, path):
         run("docker", "cp", source, f"{self.name}:{path}")
 
-    def reboot(self):
+    def reboot(self, while_down=lambda: None):
         self._close_shell()
-        run("docker", "restart", "-t", "120", self.name)
+        run("docker", "stop", "-t", "120", self.name)
+        if self.run_dir:
+            run("find", self.run_dir, "-mindepth", "1", "-delete")
+        while_down()
+        run("docker", "start", self.name)
         self._open_shell()
 
     def remove(self):

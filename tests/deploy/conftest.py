@@ -62,8 +62,8 @@ def packages():
         yield folder
 
 
-def boot(image, scratch, pair):
-    deployment = Deployment(Box(image), scratch, pair, LOG_DIR)
+def boot(image, scratch, pair, run_dir=None):
+    deployment = Deployment(Box(image, run_dir), scratch, pair, LOG_DIR)
     try:
         deployment.box.wait_up()
     except Exception:
@@ -98,8 +98,13 @@ def deployed(_shared):
 
 
 @pytest.fixture
-def own_box(image, scratch, pair):
+def run_dir():
+    """A module overrides this if the /run of own_box must be a directory of the host."""
+
+
+@pytest.fixture
+def own_box(image, scratch, pair, run_dir):
     """A box of the test's own, booted, without the package."""
-    deployment = boot(image, scratch, pair)
+    deployment = boot(image, scratch, pair, run_dir)
     yield deployment
     deployment.remove()

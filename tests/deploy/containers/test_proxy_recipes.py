@@ -1,6 +1,6 @@
 """The two Compose recipes of docs/PROXY.md, with the bao command as the application.
 
-A second Compose file adds what the page leaves to the reader: the application's image, the agent's state and a server.
+A second Compose file adds what the page leaves to the reader: the application's image and a server.
 """
 
 import re
@@ -26,7 +26,6 @@ def agent_config(listener):
     return f"""
         vault {{ address = "https://vault:8200"  ca_cert = "/etc/leasekeeper/vault-ca.pem"  tls_server_name = "localhost" }}
         auto_auth {{ method "token_file" {{ config {{ token_file_path = "/etc/leasekeeper/token" }} }} }}
-        state_dir = "/state"
         {listener}
         proxy "app" {{
           {quoted("allow")}
@@ -44,7 +43,6 @@ class Project(Stack):
             "vault": {"image": images["vault"], "entrypoint": [
                 "bao", "server", "-dev-tls", "-dev-tls-cert-dir=/tmp", "-dev-listen-address=0.0.0.0:8200", "-dev-no-store-token",
                 "-dev-root-token-id=root"], "environment": {"VAULT_CACERT": "/tmp/vault-ca.pem", "VAULT_TOKEN": "root"}},
-            "agent": {"tmpfs": [f"/state:uid={AGENT_UID},mode=0700"]},
             "app": {"image": images["vault"], "entrypoint": ["sleep", "1800"], "stop_signal": "SIGKILL"}}
         (directory / "test.yaml").write_text(yaml.safe_dump({"services": services, "networks": {"default": {"internal": True}}}))
 
@@ -96,8 +94,9 @@ def project(tmp_path, images):
 
 
 def test_shared_socket_survives_a_restart_of_the_agent(project):
-    settings = f'{quoted("socket_mode")}  {quoted("role")}'
-    project.start(SHARED_SOCKET, f'listener "unix" {{ address = "/run/leasekeeper/agent.sock"  {settings} }}')
+    project.start(SHARED_SOCKET, f'listener "unix" {{ {quoted("address")}  {quoted("socket_mode")}  {quoted("role")} }}')
+    assert project.try_exec("app", "ls", "-A", "/run/leasekeeper", user="0").stdout == "agent.sock\n"
+    assert project.exec("agent", "sh", "-c", "ls /run/leasekeeper/state*/tokens.json")
     project.check_access_and_restart_agent()
     assert project.read() == "second"
 

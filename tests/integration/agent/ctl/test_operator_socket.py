@@ -318,6 +318,20 @@ def test_nobody_is_an_operator_on_a_listener_for_consumers(host, more):
     assert ctl(agent, "health").returncode == 0 and "first-a" in ctl(agent, "get", "a").stdout
 
 
+def test_a_listener_for_consumers_warns_if_its_directory_contains_the_state(host):
+    agent, warning = host.agent(), "can read the Vault token"
+    agent.configure(consumers_only(host, agent)[0])
+    checked = agent.check()
+    assert checked.returncode == 0 and warning in checked.stdout
+    assert warning in agent.start().log()
+    agent.stop()
+    assert warning not in agent.edit('"consumers_only"', '"default"').check().stdout
+
+    (agent.dir / "stat").mkdir()  # Its path is a prefix of the state's.
+    checked = agent.edit('"default"', '"consumers_only"').edit("/shared.sock", "/stat/shared.sock").check()
+    assert checked.returncode == 0 and warning not in checked.stdout
+
+
 def test_a_listener_for_consumers_leaves_the_other_alone_and_changes_at_a_restart(host):
     agent = host.agent()
     text, shared = consumers_only(host, agent)
