@@ -298,10 +298,9 @@ static bool has_same_content(const struct fetch *f, const struct fetch_secret *s
                source->same(mount_of(f, s), s->current->data, data);
 }
 
-/* The keeper passes on a 404 for an optional secret as a success. An empty list is such a 404 too. */
-static bool says_absent(const struct fetch *f, const struct vault_reply *reply)
+bool fetch_says_absent(const struct fetch *f, const struct vault_reply *reply)
 {
-        return f->spec->optional && reply->status == 404;
+        return f->spec->optional && reply->deleted;
 }
 
 /* A mount that is known as something else has answered like KV version 2. Only Vault can say whether that is a stored copy. */
@@ -312,7 +311,7 @@ static bool contradicts_mount(const struct fetch *f, const struct fetch_secret *
         if (!mount || f->mount == FETCH_MOUNT_FRESH)
                 return false;
         /* An optional secret may only seem absent, because its path was adapted to a mount that has changed since. */
-        if (says_absent(f, reply))
+        if (fetch_says_absent(f, reply))
                 return mount->hidden || mounts_may_recheck(s->mounts, f->spec->path, clock_boottime_usec());
         return !mount->hidden && mount->kv_version != 2 && reply->looks_kv2 && spec_is_read(f->spec) &&
                *reply->lease_id == '\0' && !has_same_content(f, s, reply->data_text);
@@ -379,7 +378,7 @@ static struct fetch_result read_content(const struct fetch *f, const struct fetc
                                              .pages = f->pages};
         struct fetch_result r = {.outcome = FETCH_UNUSABLE,
                                  .content.grant = {.id = reply->lease_id, .token = s->token},
-                                 .is_absent = says_absent(f, reply)};
+                                 .is_absent = fetch_says_absent(f, reply)};
         int status = 0;
 
         if (r.is_absent) {
@@ -552,7 +551,7 @@ static struct fetch_result on_success(struct fetch *f, const struct fetch_secret
         } else {
                 r = read_content(f, s, reply);
         }
-        if (r.is_absent && mount_of(f, s) == &mount_hidden) /* The mount may appear together with the secret. */
+        if (r.is_absent && mount_of(f, s) == &mount_hidden) /* A new policy may reveal the mount. */
                 look_up_before_next_request(f);
         f->tries_config = false;
         return r;

@@ -95,6 +95,8 @@ struct write_verdict fetch_verdict(const struct fetch_secret *s); /* By what is 
 /* -EACCES and ret_error (new): the request must not be sent. Any other -errno: it cannot be built. */
 int fetch_build(struct fetch *f, const struct fetch_secret *s, struct vault_request *ret, char **ret_error);
 struct fetch_result fetch_on_mount(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply);
+/* Is this an optional secret that does not exist? The caller then treats the 404 as a success. A missing mount is an error. */
+bool fetch_says_absent(const struct fetch *f, const struct vault_reply *reply);
 struct fetch_result fetch_on_response(struct fetch *f, const struct fetch_secret *s, const struct vault_reply *reply);
 /* Return: new: an error or warning of Vault without the parameter values that it quotes, which may be secrets. */
 char *fetch_redact(const struct fetch *f, const struct auth *auth, const char *message);

@@ -205,7 +205,7 @@ static void optional_secret_learns_of_a_mount_that_appears_with_it(void **state)
         set_vault(NO_ENGINE, WILDCARD_RULE, UNWRITTEN);
         configure(TEMPLATE_WITH("optionalSecret"));
         world_run_for(600);
-        assert_string_equal(health(), "ok");
+        assert_string_not_equal(health(), "ok");
         assert_int_equal(world_asked(LOOKUP), reads());
         set_vault(KV1, EXACT_RULE, PRESENT);
         run_to_next_read();

@@ -134,8 +134,9 @@ def test_an_optional_secret_appears_and_disappears(agent, vault, path, field, bo
 
 @pytest.mark.vault
 def test_an_optional_secret_appears_with_its_mount(agent, vault):
-    configure(agent, "{{ (optionalSecret `later/app`).Data.data.k | sprig_default `none` }}", top=FAST).start()
-    wait_for_output(agent, "none")
+    configure(agent, "{{ (optionalSecret `later/app`).Data.data.k | sprig_default `none` }}", top=FAST).launch()
+    agent.wait_log("no handler for route")
+    assert not (agent.dir / "out").exists()
     vault.write("sys/mounts/later", {"type": "kv", "options": {"version": "2"}})
     wait_until("the new mount", lambda: vault.raw("GET", "later/data/app")[0] == 404)
     vault.write("later/data/app", {"data": {"k": "here"}})

@@ -347,3 +347,37 @@ def test_responses_without_an_envelope(s):
     s.expect("issuer", "/v1/identity/oidc")
     assert "keys" in json.loads(s.expect("jwks"))
     assert "ha_enabled" in json.loads(s.expect("leader"))
+
+
+@pytest.mark.parametrize("kind", ["kv", "kv-v2"])
+def test_moved_mount_does_not_make_an_optional_secret_absent(s, kind):
+    kv = s.mount("kv", kind)
+    path, body = (f"{kv}/app", {"p": "one"}) if kind == "kv" else (f"{kv}/data/app", {"data": {"p": "one"}})
+    s.put(path, body)
+    contents = f"{{{{ with optionalSecret `{kv}/app` }}}}{{{{ .Data }}}}{{{{ else }}}}absent{{{{ end }}}}"
+    s.configure(f'{EVERY_SECOND}listener "unix" {{ address = "{s.agent.socket}" }}\n'
+                f'template {{ contents = "{contents}"  destination = "{s.dir}/out"  perms = "0600" }}')
+    s.start()
+    s.expect("out", "one")
+
+    s.vault.write("sys/remount", {"from": kv, "to": f"{kv}-moved"})
+    s.until("a verdict", lambda: "absent" in s.read("out") or "no handler" in s.agent.ask("GET", "health").text)
+    assert "one" in s.read("out")
+
+    s.until("the move", lambda: s.vault.raw("POST", "sys/remount", {"from": f"{kv}-moved", "to": kv})[0] < 300)
+    s.until("the recovery", lambda: s.agent.ask("GET", "health").json()["status"] == "ok")
+    assert s.vault.raw("DELETE", path)[0] == 204
+    s.expect("out", "absent")
+
+
+def test_default_is_not_stored_while_the_mount_is_missing(s):
+    """The write would be retried, and could overwrite the secret as soon as its mount is back."""
+    kv = s.mount("kv", "kv")
+    s.put(f"{kv}/app", {"p": "stored"})
+    path = f"{kv}-moved/app"
+    s.configure(s.template("out", f'"{path}"', f'{{{{ .Data.p }}}}{{{{ else }}}}{{{{ $_ := secret "{path}" "p=default" }}}}'))
+    s.start()
+    s.agent.wait_log("no handler")
+    s.vault.write("sys/remount", {"from": kv, "to": f"{kv}-moved"})
+    s.expect("out", "stored")
+    assert s.vault.call("GET", path)["data"] == {"p": "stored"}
