@@ -53,10 +53,12 @@ static void compare_directory(struct check_row *row, const struct config_output 
                 .path = o->path, .owner = {o->uid, o->gid, o->mode}, .names_vary = o->format->names_vary};
         cleanup_free struct fs_file *files = formatted_files(text);
 
-        if (place_has_files(&place, files, text->len))
-                row->verdict = CHECK_IDENTICAL;
-        else
+        if (!place_has_files(&place, files, text->len))
                 check_note(row, CHECK_DIFFERS, "it would get a new set of files, one for each field");
+        else if (fs_has_wider_set(o->path))
+                check_note(row, CHECK_DIFFERS, "its previous set would be removed, because more users can read it");
+        else
+                row->verdict = CHECK_IDENTICAL;
 }
 
 static void check_file(struct check *c, const struct config_secret *cfg, const struct config_output *o)

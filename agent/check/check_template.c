@@ -192,6 +192,8 @@ static void note_access(struct check_row *row, const struct render_file *f, cons
 
         if (forecast.loses_group)
                 check_note(row, CHECK_FAILS, RENDER_FILE_GROUP_IS_LOST);
+        if (forecast.closes_backup && row->verdict == CHECK_IDENTICAL)
+                check_note(row, CHECK_DIFFERS, "its backup would be closed to users who cannot read the file");
         if (!forecast.is_announced)
                 return;
         if (*reasons)

@@ -171,13 +171,18 @@ bool place_has_files(const struct place *p, const struct fs_file *files, size_t 
         return same && (!p->names_vary || count_files(p) == counted);
 }
 
+static bool are_set(const struct fs_file *files, size_t len)
+{
+        return len != 1 || files[0].name;
+}
+
 static int write_content(const struct place *p, const struct fs_file *files, size_t len,
                          struct place_receipt *ret_receipt, char **ret_error)
 {
         int r;
 
         *ret_receipt = (struct place_receipt){0};
-        if (len == 1 && !files[0].name)
+        if (!are_set(files, len))
                 return write_file(p, files, ret_receipt, ret_error);
         r = check_memory(p, &FS_PLACE_NONE, ret_error);
         if (r < 0)
@@ -194,7 +199,7 @@ static int write_content(const struct place *p, const struct fs_file *files, siz
 /* Unlike a new file, this keeps the group and the mode bits that the file's reader was given. */
 static bool close_to_others(const struct place *p, const struct fs_file *files, size_t len)
 {
-        bool is_directory = len != 1 || files[0].name;
+        bool is_directory = are_set(files, len);
         bool is_changed;
 
         if (fs_origin(p->path) != (is_directory ? FS_ORIGIN_SET : FS_ORIGIN_FILE))
@@ -206,6 +211,16 @@ static bool close_to_others(const struct place *p, const struct fs_file *files, 
                 is_changed = fs_close_to_others(file, false) > 0 || is_changed;
         }
         return is_changed;
+}
+
+/* The current set is in use, so a failure here must not count as a failed write. */
+static void remove_wider_sets(const struct place *p, const struct fs_file *files, size_t len)
+{
+        int r = fs_remove_wider_sets(p->path, !p->freezes_sets, files, len, &p->owner);
+
+        if (r < 0)
+                log_error("%s: removing a previous set that other users can read failed: %s; remove it by hand",
+                          p->path, fs_strerror(r));
 }
 
 int place_write(const struct place *p, const struct fs_file *files, size_t len, struct place_receipt *ret_receipt,
@@ -224,6 +239,9 @@ int place_write(const struct place *p, const struct fs_file *files, size_t len, 
         }
         if (err == 0)
                 place_check_acl(p->path, p->path, acl);
+        /* A hook may have yet to open a new set as it opened the previous one, so a mere rotation removes nothing. */
+        if (are_set(files, len) && (err == PLACE_SAME || (err == 0 && p->has_new_owner)))
+                remove_wider_sets(p, files, len);
         if (err == -EPERM)
                 *ret_error = config_explain_owner(&p->owner);
         return err == PLACE_SAME && was_open ? 0 : err;

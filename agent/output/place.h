@@ -25,6 +25,7 @@ struct place {
         bool names_vary;       /* Any other file in the directory may be a removed field, so it counts as a difference. */
         bool owns_dot_files;   /* That includes files whose names begin with a dot, which are otherwise left to other programs. */
         bool keeps_mode;       /* If the content is the same, the mode may differ, and only its bits for others are removed. */
+        bool has_new_owner;    /* The previous set may have been written for another owner or mode. */
         unsigned unwatched;    /* the attributes that the receipt's stamp leaves out */
 };
 

@@ -35,7 +35,7 @@ static const char *change_of(const struct render_file *f, const struct render_fo
         if (forecast->loses_group)
                 return RENDER_FILE_GROUP_IS_LOST;
         if (forecast->closes_old && f->owner.mode != MODE_UNSET)
-                return "the file is world-readable now, and the next start applies perms even if its content is "
+                return "the file's mode is wider than perms, and the next start applies perms even if its content is "
                        "unchanged";
         return NULL;
 }

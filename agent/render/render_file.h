@@ -36,14 +36,15 @@ struct render_file {
         bool create_folders, backup, append, in_place;
         bool is_write_to_file; /* A link is followed if the link rule allows it, and another mode counts as a change. */
         bool has_secret;       /* The template has read Vault or a private file. */
-        bool may_close;        /* Closing the file to other users, or undoing that, counts as a change of an unchanged file. */
+        bool may_close;        /* Taking access away, or reopening a closed file, counts as a change of an unchanged file. */
         bool is_first;         /* It is the destination's first write since the start. */
         struct render_access *access; /* A write reads and updates it. May be NULL. */
 };
 
 struct render_forecast {
         enum mode_verdict verdict;
-        bool closes_old;   /* The file is world-readable now, and the next start closes it. */
+        bool closes_old;   /* The file is world-readable now, or wider than perms, and the next start closes it. */
+        bool closes_backup; /* The backup has readers that the template no longer admits. */
         bool is_announced; /* The file is closed although the template names no reader, so RENDER_FILE_CLOSED applies. */
         bool loses_group;  /* Writing new content fails with RENDER_FILE_GROUP_IS_LOST. */
 };

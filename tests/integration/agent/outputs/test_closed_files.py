@@ -179,7 +179,74 @@ def test_new_perms_close_an_unchanged_file_at_a_reload(site):
     site.agent.start().edit("0644", "0600")
     assert site.named(site.agent.check().stdout, "the next start applies perms") == ["out"]
     site.agent.process.popen.send_signal(signal.SIGHUP)
-    wait_until("both files to be closed", lambda: (mode(path), mode(backup)) == (0o600, 0o640))
+    wait_until("both files to be closed", lambda: (mode(path), mode(backup)) == (0o600, 0o600))
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("restarts", [False, True], ids=["reload", "restart"])
+@pytest.mark.parametrize(("before", "after"), [
+    (f'user = "{APP}"  group = "{STRANGER}"  perms = "0ACCESS"', f'user = "{APP}"  group = "{STRANGER}"  perms = "0OWNER"'),
+    (f'group = "{STRANGER}"  perms = "0ACCESS"', f'group = "{APP}"  perms = "0ACCESS"'),
+    (f'user = "{STRANGER}"  perms = "0OWNER"', f'user = "{APP}"  perms = "0OWNER"'),
+], ids=["perms", "group", "user"])
+def test_withdrawn_reader_can_read_no_copy(site, before, after, restarts):
+    def configure(keys):
+        files, sets = (keys.replace("ACCESS", group).replace("OWNER", owner) for group, owner in (("640", "600"), ("550", "500")))
+        del site.blocks[2:]
+        site.blocks.append(f'secret "s" {{ path = "kv/app"  refresh = "1s"\n file "{site.top}/file" {{ {files} }}\n'
+                           f'directory "{site.top}/dir" {{ {sets} }}\n'
+                           f'directory "{site.top}/frozen" {{ {sets}  freeze_sets = true }} }}')
+        return site.template("out", f"backup = true  {files}")
+
+    def readable(uid):
+        return [path.name for path in site.top.rglob("*") if path.is_file() and can_read(uid, path)]
+
+    path = configure(before)
+    site.agent.start()
+    site.change("second", path, site.top / "dir/p", site.top / "frozen/p")
+    cached = (site.top / "dir/p").resolve()
+    assert {"file", "out", "out.bak", "p"} <= set(readable(STRANGER))
+    configure(after)
+    assert "identical" not in site.agent.check("-check=live").stdout.replace("0 identical", "")
+    if restarts:
+        site.agent.stop()
+        site.agent.start()
+    else:
+        site.agent.process.popen.send_signal(signal.SIGHUP)
+    wait_until("every copy to be closed", lambda: not readable(STRANGER), 15)
+    assert all(can_read(APP, each) for each in (path, site.top / "file", site.top / "frozen/p", cached))
+    assert site.agent.check("-check=live").returncode == 0
+
+
+@pytest.mark.root
+def test_copies_that_an_earlier_release_left_open_are_closed_at_the_start(site):
+    site.blocks.append(f'secret "s" {{ path = "kv/app"\n directory "{site.top}/dir" {{ group = "{APP}" }} }}')
+    site.template("out", f'backup = true  group = "{APP}"  perms = "0640"  command = "echo >> @/ran"')
+    assert site.agent.run("-exit-after-auth") == 0
+    backup = site.make("out.bak", 0o640, "earlier", (0, STRANGER))
+    previous = site.make(".dir.0123456789abcdef", 0o550, owner=(0, STRANGER))
+    copies = backup, site.make(f"{previous.name}/p", 0o440, "earlier", (0, STRANGER))
+    assert site.named(site.agent.check("-check=live").stdout, "differs: ") == ["dir", "out"]
+    assert site.agent.run("-exit-after-auth") == 0
+    assert not any(can_read(STRANGER, copy) for copy in copies)
+    assert (backup.read_text(), site.agent.read("ran")) == ("earlier", "\n")
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("key", ["user", "group"])
+def test_reader_whose_key_is_removed_from_a_block_loses_access(site, key):
+    keys = f'perms = "0550"  {key} = "{STRANGER}"'
+    site.blocks.append(f'secret "s" {{ path = "kv/app"\n file "{site.top}/file" {{ {keys} }}\n'
+                       f'directory "{site.top}/dir" {{ {keys} }} }}')
+    site.template("out")
+    site.agent.start()
+    copies = site.top / "file", site.top / "dir/p", (site.top / "dir/p").resolve()
+    assert all(can_read(STRANGER, copy) for copy in copies)
+    site.blocks[2] = site.blocks[2].replace(keys, 'perms = "0550"')
+    site.template("marker")
+    site.agent.process.popen.send_signal(signal.SIGHUP)
+    wait_until("the reload", (site.top / "marker").exists)
+    assert not any(can_read(STRANGER, copy) for copy in copies)
 
 
 def test_backup_of_a_private_file_is_closed_without_a_command(site):
