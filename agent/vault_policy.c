@@ -194,15 +194,13 @@ static void withhold_rule(struct needs *n, const char *path, const char *objecti
         buf_printf(&n->unknown, ": %s\n", objection);
 }
 
-/* Only KV tells what is new from what is there. may_store: the write may be meant for KV version 2, and omit data/. */
-static void allow_write(struct needs *n, const char *path, bool may_store)
+/* No write to KV is meant to get here, so data/ is never inserted. A plugin below a name like KV's may need create. */
+static void allow_write(struct needs *n, const char *path)
 {
         const struct verb *verb = verb_of(path);
         size_t kv_len = verb ? 0 : kv_mount_len(path);
 
         allow(n, path, kv_len > 0 || (!verb && strstr(path, "/data/")) ? CAN_CREATE | CAN_UPDATE : CAN_UPDATE);
-        if (kv_len > 0 && may_store)
-                allow_short_form(n, path, "data", CAN_CREATE | CAN_UPDATE);
         if (verb ? verb->leases || may_be_pki(path, verb) : kv_len == 0 && !is_own(path))
                 expect_leases(n);
 }
@@ -296,7 +294,7 @@ static void allow_template_write(struct needs *n, const char *path, const struct
 
                 json_object_set_new(parameters, key, json_true());
         }
-        allow_write(n, path, !is_pki_cert);
+        allow_write(n, path);
         allow_ca_checks(n, path, parameters);
 }
 
@@ -356,7 +354,7 @@ static void allow_secret(struct needs *n, const char *base, const struct config_
         } else if (verdict.objection) {
                 withhold_rule(n, path, verdict.objection);
         } else {
-                allow_write(n, path, false);
+                allow_write(n, path);
                 allow_ca_checks(n, path, parameters);
         }
         if (s->spec.certificate)

@@ -17,19 +17,26 @@
 #define LEADING       (FNM_PATHNAME | FNM_LEADING_DIR) /* More segments may follow the match. */
 
 enum target {
-        TARGET_OPERATION,      /* Vault issues or computes something, as far as we can tell. */
-        TARGET_STORED,         /* A secret in KV or the cubbyhole. */
-        TARGET_STORED_VERSION, /* The same, but the only parameter looks like an attempt to read a version. */
-        TARGET_SETTINGS,       /* A role, key or configuration, or an administrative action such as a revocation. */
+        TARGET_OPERATION,         /* Vault issues or computes something, as far as we can tell. */
+        TARGET_UNKNOWN,           /* The mount is unknown, and the path shows neither an operation nor a setting. */
+        TARGET_STORED,            /* A secret in KV or the cubbyhole. */
+        TARGET_STORED_BY_MISTAKE, /* The same, but the parameters can only have been meant for a read. */
+        TARGET_SETTINGS,          /* A role, key or configuration, or an administrative action such as a revocation. */
         TARGETS
 };
 
 #define BY_PARAMETERS                                                                                                  \
         "parameters would overwrite this stored secret; remove them, and to read a version, append ?version=N to the " \
         "path"
-#define BY_VERSION                                                                                                     \
-        "the parameter \"version\" would overwrite this stored secret; to read a version, append ?version=N to the "   \
-        "path instead"
+#define BY_READ_ARGUMENTS                                                                                              \
+        "these arguments would overwrite this stored secret; remove them, select a field in the template, and to "     \
+        "read a version, append ?version=N to the path"
+#define BY_ARGUMENTS                                                                                                   \
+        "with arguments, secret overwrites this stored secret; remove them to read it, or write its rule by hand, "    \
+        "with create and update, if that is intended"
+#define BY_ARGUMENTS_IF_STORED                                                                                         \
+        "with arguments, secret overwrites this path if it is a stored secret; remove them to read it, or write its "  \
+        "rule by hand if the request is intended"
 #define BY_CERTIFICATE "the request for a certificate would overwrite a stored secret; use the path of a PKI mount"
 #define BY_PKI_CERT    "pkiCert would overwrite this stored secret; read it with the function secret instead"
 #define OF_SETTINGS                                                                                                    \
@@ -40,16 +47,18 @@ enum target {
 
 static const struct write_verdict verdicts[WRITE_AUTHORS][TARGETS] = {
         [WRITE_BY_SECRET_BLOCK] = {[TARGET_STORED] = {true, BY_PARAMETERS},
-                                   [TARGET_STORED_VERSION] = {true, BY_VERSION},
+                                   [TARGET_STORED_BY_MISTAKE] = {true, BY_PARAMETERS},
                                    [TARGET_SETTINGS] = {true, OF_SETTINGS}},
         [WRITE_BY_CERTIFICATE_BLOCK] = {[TARGET_STORED] = {true, BY_CERTIFICATE},
-                                        [TARGET_STORED_VERSION] = {true, BY_CERTIFICATE},
+                                        [TARGET_STORED_BY_MISTAKE] = {true, BY_CERTIFICATE},
                                         [TARGET_SETTINGS] = {true, OF_SETTINGS}},
         [WRITE_BY_PKI_CERT] = {[TARGET_STORED] = {true, BY_PKI_CERT},
-                               [TARGET_STORED_VERSION] = {true, BY_PKI_CERT},
+                               [TARGET_STORED_BY_MISTAKE] = {true, BY_PKI_CERT},
                                [TARGET_SETTINGS] = {true, OF_SETTINGS}},
-        [WRITE_BY_TEMPLATE] =
-                {[TARGET_STORED_VERSION] = {true, BY_VERSION}, [TARGET_SETTINGS] = {false, OF_SETTINGS_BY_TEMPLATE}},
+        [WRITE_BY_TEMPLATE] = {[TARGET_UNKNOWN] = {false, BY_ARGUMENTS_IF_STORED},
+                               [TARGET_STORED] = {false, BY_ARGUMENTS},
+                               [TARGET_STORED_BY_MISTAKE] = {true, BY_READ_ARGUMENTS},
+                               [TARGET_SETTINGS] = {false, OF_SETTINGS_BY_TEMPLATE}},
 };
 
 static const char *const storing_types[] = {"kv", "generic", "cubbyhole", "ns_cubbyhole", NULL};
@@ -93,6 +102,13 @@ static const char *const final_operations[] = {
 /* These may be operations too, but are also ordinary names of roles. */
 static const char *const possible_operations[] = {"generate", "hash",   "key",    "lookup",
                                                   "random",   "*token", "verify", NULL};
+/* These are the forms of them that rarely name a stored secret, unlike kv/app/token. */
+static const char *const likely_operations[] = {"generate/*",  "hash/*",        "lookup/*",          "random/*",
+                                                "roleset/*/*", "*-account/*/*", "secret-id*/lookup", NULL};
+
+/* Paths with these beginnings belong to another engine than KV, or to a plugin that issues tokens. */
+static const char *const other_engines[] = {"auth/*", "identity/*", "sys/*",   "*pki*/*", "*transit*/*",
+                                            "gcp*/*", "kmip/*",     "*/token", NULL};
 
 static const char *const certainly_stored[] = {"kv/data/*", "kv[12]/data/*", "secret/data/*", NULL};
 /* Other engines are sometimes mounted below these names, so an operation in the path overrules them. */
@@ -100,7 +116,7 @@ static const char *const probably_stored[] = {"cubbyhole/*", "kv/*",          "k
                                               "*[-_]kv/*",   "*[-_]kv[12]/*", "secret/*", "*/data/*",  "*/metadata/*",
                                               NULL};
 
-/* A template may store a secret with a name such as "config" below these. */
+/* These count only for a template. */
 static const char *const possibly_stored[] = {"kv*/*", "*[-_]kv*/*", "secret*/*", "*[-_]secret*/*", NULL};
 
 static bool matches(const char *const *patterns, const char *text, int flags)
@@ -128,6 +144,38 @@ static bool matches_at_any_segment(const char *const *patterns, const char *path
         return false;
 }
 
+/* Return: the JSON text from the next parameter's name on, or "" if there is none. */
+static const char *next_parameter(const char *text)
+{
+        while (*text)
+                if (*text++ == ',' && *text == '"')
+                        break;
+        return text;
+}
+
+/* Any other version, such as the name of a release, cannot be meant as a KV version. A template sends its keys sorted. */
+static bool is_read_option(const char *text)
+{
+        static const char *const options[] = {"\"-*", "\"field\":*", "\"version\":\"latest\"*",
+                                              "\"version\":\"current\"*", NULL};
+
+        return matches(options, text, 0) ||
+               (fnmatch("\"version\":\"*\"}", text, 0) == 0 && fnmatch("\"version\":\"*[!0-9]*\"}", text, 0) != 0);
+}
+
+/* Are all parameters options of `vault kv get`, such as field=password? */
+static bool has_only_read_options(const struct secret *parameters)
+{
+        const char *text = parameters ? secret_bytes(parameters) : "";
+
+        if (*text != '{' || text[1] == '\0')
+                return false;
+        for (text++; *text; text = next_parameter(text))
+                if (!is_read_option(text))
+                        return false;
+        return true;
+}
+
 /* Only the first segment of engine counts. */
 static bool is_setting(const char *engine, const char *below_mount)
 {
@@ -137,19 +185,26 @@ static bool is_setting(const char *engine, const char *below_mount)
         return false;
 }
 
-static bool looks_stored(const char *path, bool names_version)
+/* A template's write is sent if the policy allows it, so a doubt costs only the printed rule, and less counts as an operation. */
+static bool shows_operation(const struct write_request *request)
 {
-        const char *rest = next_segment(path);
+        const char *const *others = request->author == WRITE_BY_TEMPLATE ? likely_operations : possible_operations;
+        const char *rest = next_segment(request->path);
+
+        return matches_at_any_segment(named_operations, rest, LEADING) ||
+               matches_at_any_segment(final_operations, rest, WHOLE) || matches_at_any_segment(others, rest, LEADING);
+}
+
+static bool looks_stored(const struct write_request *request)
+{
+        const char *path = request->path;
 
         if (matches_at_any_segment(certainly_stored, path, LEADING))
                 return true;
-        if (!matches_at_any_segment(probably_stored, path, LEADING))
+        if (!matches_at_any_segment(probably_stored, path, LEADING) &&
+            !(request->author == WRITE_BY_TEMPLATE && matches_at_any_segment(possibly_stored, path, LEADING)))
                 return false;
-        if (names_version)
-                return true;
-        return !matches_at_any_segment(named_operations, rest, LEADING) &&
-               !matches_at_any_segment(final_operations, rest, WHOLE) &&
-               !matches_at_any_segment(possible_operations, rest, LEADING);
+        return has_only_read_options(request->parameters) || !shows_operation(request);
 }
 
 /* The mount may end at any slash before an operation. */
@@ -170,28 +225,22 @@ static bool looks_like_setting(const char *path)
 
 /* --- the decision --- */
 
-/* Any other value than a whole number, such as the name of a release, cannot be meant as a KV version. */
-static bool has_only_version(const struct secret *parameters)
-{
-        const char *text = parameters ? secret_bytes(parameters) : "";
-
-        return fnmatch("{\"version\":\"[0-9]*\"}", text, 0) == 0 && fnmatch("{\"version\":\"*[!0-9]*\"}", text, 0) != 0;
-}
-
+/* A write without any parameter would empty the secret. */
 static enum target stored_target(const struct write_request *request)
 {
-        return has_only_version(request->parameters) ? TARGET_STORED_VERSION : TARGET_STORED;
+        bool is_empty = request->parameters && fnmatch("{}", secret_bytes(request->parameters), 0) == 0;
+
+        return is_empty || has_only_read_options(request->parameters) ? TARGET_STORED_BY_MISTAKE : TARGET_STORED;
 }
 
 static enum target target_by_spelling(const struct write_request *request)
 {
-        if (looks_stored(request->path, has_only_version(request->parameters)))
+        if (looks_stored(request))
                 return stored_target(request);
-        if (!looks_like_setting(request->path))
-                return TARGET_OPERATION;
-        if (request->author == WRITE_BY_TEMPLATE && matches_at_any_segment(possibly_stored, request->path, LEADING))
-                return stored_target(request);
-        return TARGET_SETTINGS;
+        if (looks_like_setting(request->path))
+                return TARGET_SETTINGS;
+        return shows_operation(request) || matches(other_engines, request->path, LEADING) ? TARGET_OPERATION
+                                                                                          : TARGET_UNKNOWN;
 }
 
 static enum target target_by_mount(const struct write_request *request)

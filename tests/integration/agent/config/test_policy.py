@@ -115,9 +115,8 @@ def test_the_policy_of_a_template_that_lists_and_reads(stand):
 
 
 def test_the_policy_of_a_template_that_writes(stand):
-    mount = stand.names.kv1_mount
     prove_template(stand, f'{{{{ with pkiCert "{stand.names.issue_path}" "common_name=localhost" }}}}{{{{ .Cert }}}}{{{{ end }}}}'
-                          f'{{{{ with secret "{mount}/made" "by=template" }}}}{{{{ end }}}}', unused=[f"{mount}/data/made"])
+                          '{{ with secret "sys/tools/hash" "input=YQ==" }}{{ .Data.sum }}{{ end }}')
 
 
 @pytest.mark.quick

@@ -54,7 +54,7 @@ def test_version_parameter_is_refused_until_it_moves_to_the_path(site):
     site.expect("out", "first")
 
 
-def test_template_may_store_anything_but_a_lone_version_number(site):
+def test_template_may_store_a_release_but_not_a_lone_version_number(site):
     mount = site.mount("apps", "kv")
     site.put(f"{mount}/db", STORED)
     assert_refused(site, template(site, f'secret "{mount}/db" "version=1"'), "?version=N", f"{mount}/db")
@@ -125,7 +125,31 @@ def test_spelling_of_a_call_gives_a_warning_and_no_rule(site, call):
     assert f'# No rule for "{path}": ' in printed and f'path "{path.split("/")[0]}' not in printed
 
 
-def test_template_that_stores_a_value_keeps_its_rule(site):
-    site.configure(template(site, 'secret "kv/config" "version=1" "a=b"'))
+@pytest.mark.parametrize("path", ["kv/config", "secrets/app", "kv-prod/app/token", "apps/data/db/key", "cubbyhole/app"])
+def test_template_that_stores_a_value_gets_no_rule_and_no_warning(site, path):
+    site.configure(template(site, f'secret "{path}" "version=1" "a=b"'))
     assert "overwrite" not in site.agent.check().stdout
-    assert 'path "kv/data/config" { capabilities = ["create", "update"] }' in site.printed_policy()
+    printed = site.printed_policy()
+    assert f'# No rule for "{path}": ' in printed and f'path "{path.split("/")[0]}' not in printed
+
+
+@pytest.mark.parametrize("argument", ["version=latest", "field=p", ""])
+def test_argument_of_a_read_is_not_stored(site, argument):
+    mount = site.mount("apps", "kv-v2")
+    site.put(f"{mount}/data/db", {"data": STORED})
+    assert_refused(site, template(site, f'secret "{mount}/db" "{argument}"'), "would overwrite this stored secret", f"{mount}/data/db")
+
+
+@pytest.mark.parametrize("name", ["-kv", "apps"])
+def test_template_stores_a_value_only_with_a_rule_written_by_hand(site, name):
+    path = site.mount(name, "kv") + "/app"
+    site.put(path, STORED)
+    site.configure(template(site, f'secret "{path}" "key=p"'))
+    printed = site.printed_policy()
+    site.start(printed)
+    site.until("a verdict", lambda: "write its rule by hand" in site.agent.log() or site.vault.call("GET", path)["data"] != STORED)
+    assert site.vault.call("GET", path)["data"] == STORED and "policy needs" not in site.agent.log()
+    site.stop()
+    assert site.agent.run("-check=live") == 1 and "write its rule by hand" in site.agent.log()
+    site.start(printed + f'path "{path}" {{ capabilities = ["create", "update"] }}')
+    site.until("the write", lambda: site.vault.call("GET", path)["data"] == {"key": "p"})

@@ -16,7 +16,8 @@
 
 /* A letter for each author, in the order of the enum: R is refused, o is sent despite an objection, and - is ordinary. */
 #define ORDINARY "----"
-#define STORED   "RRR-"
+#define STORED   "RRRo"
+#define UNCLEAR  "---o"
 #define PINNED   "RRRR"
 #define SETTING  "RRRo"
 
@@ -57,7 +58,14 @@ static void known_mount_decides_whatever_its_name(void **state)
                 {"team/cubbyhole/", "ns_cubbyhole", "team/cubbyhole/a", VALUE, STORED},
                 {"apps/", "kv", "apps/db", VERSION, PINNED},
                 {"apps/", "kv", "apps/db", "{\"version\":\"1.2\"}", STORED},
-                {"apps/", "kv", "apps/db", "{\"version\":\"\"}", STORED},
+                {"apps/", "kv", "apps/db", "{\"version\":\"\"}", PINNED},
+                {"apps/", "kv", "apps/db", "{\"version\":\"latest\"}", PINNED},
+                {"apps/", "kv", "apps/db", "{\"field\":\"password\"}", PINNED},
+                {"apps/", "kv", "apps/db", "{\"-format\":\"json\",\"field\":\"a\",\"version\":\"2\"}", PINNED},
+                {"apps/", "kv", "apps/db", "{}", PINNED},
+                {"apps/", "kv", "apps/db", "{\"field\":\"a\",\"value\":\"b\"}", STORED},
+                {"apps/", "kv", "apps/db", "{\"version\":\"latest-2\"}", STORED},
+                {"apps/", "kv", "apps/db", "{\"fields\":\"a\"}", STORED},
                 {"apps/", "kv", "apps/db", "{\"a\":\"b\",\"version\":\"1\"}", STORED},
                 {"apps/", "kv", "apps/db", "{\"version\":\"1\",\"z\":\"2\"}", STORED},
                 {"kv/data/", "pki", "kv/data/issue/web", VALUE, ORDINARY},
@@ -97,7 +105,10 @@ static void spelling_shows_a_stored_secret(void **state)
         (void)state;
         check_spellings(paths, array_len(paths), VALUE, STORED);
         check_spellings(paths, array_len(paths), VERSION, PINNED);
-        check_spellings(unclear, array_len(unclear), VALUE, ORDINARY);
+        check_spellings(unclear, 1, VALUE, UNCLEAR);
+        check_spellings(unclear + 1, 1, VALUE, ORDINARY);
+        check_spellings(unclear + 1, 1, "{}", ORDINARY);
+        check(&(struct write_case){.path = "secrets/app", .parameters = VALUE, .expected = UNCLEAR});
         check_spellings(unclear, array_len(unclear), VERSION, PINNED);
         check(&(struct write_case){.path = "secrets/config", .parameters = VALUE, .expected = STORED});
 }
@@ -120,7 +131,6 @@ static void operations_are_allowed_on_a_mount_of_any_name(void **state)
                                             "kv-certs/issue/web",
                                             "secret/pki/issue/web",
                                             "secrets/pki/issue/web",
-                                            "secrets/plugin/anything",
                                             "secret/gcp/roleset/app/token",
                                             "team/roles/issue/web",
                                             "team/data/ssh/creds/otp",
@@ -135,10 +145,14 @@ static void operations_are_allowed_on_a_mount_of_any_name(void **state)
                                             "auth/approle/role/config/secret-id",
                                             "auth/approle/role/app/secret-id/lookup",
                                             "ldap/library/pool/check-out",
-                                            "plugin/anything"};
+                                            "github/token",
+                                            "sys/wrapping/unwrap",
+                                            "pki/root/sign-self-issued"};
+        static const char *const unknown[] = {"plugin/anything", "secrets/plugin/anything", "apps/db", "apps/db/token"};
 
         (void)state;
         check_spellings(paths, array_len(paths), VALUE, ORDINARY);
+        check_spellings(unknown, array_len(unknown), VALUE, UNCLEAR);
 }
 
 int main(void)
