@@ -119,6 +119,7 @@ void run_quote(const struct run *r, const struct node *n, char out[RUN_QUOTE_LEN
 struct value run_miss(struct run *r, struct value of, struct text name); /* the marked result of a failed lookup in a map or nothing */
 struct value run_miss_null(struct run *r, struct value of, struct value found); /* the result of a lookup, marked if it is null */
 struct value run_miss_variable(struct run *r); /* the marked result of reading an unset or empty variable */
+bool run_miss_is_at_end(struct value v);      /* Is this text whose last part is a missing value that is empty? */
 uint32_t run_miss_inherit(struct run *r, const struct function *f, const struct value *args, size_t len,
                           struct value made); /* the mark for the result of a call */
 void run_miss_print(struct run *r, struct build *out, const struct node *at, struct value v);

@@ -249,10 +249,21 @@ static bool has_computed_gap(const struct run *r, const char *path)
         return false;
 }
 
+/* The path of the request has lost its final slashes, so they are examined as written. A list may be meant for the parent. */
+static bool has_empty_segment(struct run *r, const struct template_ask *ask, struct value written)
+{
+        const char *path = run_cstr(r, function_trim_space(r, &written, 1).text);
+
+        if (ask->kind == TEMPLATE_LIST)
+                return has_computed_gap(r, ask->path);
+        path += strspn(path, "/");
+        return has_computed_gap(r, path) || (path[strlen(ask->path)] == '/' && run_miss_is_at_end(written));
+}
+
 static bool uses_missing_value(struct run *r, const struct template_ask *ask, const struct value *args, size_t len)
 {
-        bool is_fault =
-                args[0].miss && has_computed_gap(r, ask->path) && run_miss_use(r, USE_EMPTY_SEGMENT, r->at, args[0]);
+        bool is_fault = args[0].miss && has_empty_segment(r, ask, args[0]) &&
+                        run_miss_use(r, USE_EMPTY_SEGMENT, r->at, args[0]);
 
         for (size_t i = 0; i < len; i++)
                 is_fault |= run_miss_use(r, ask->is_optional ? USE_OPTIONAL_PATH : USE_REQUEST, r->at, args[i]);

@@ -5,8 +5,8 @@
  * conversion to a number. Only the use of a mark is reported, so a test or a default needs no exception.
  *
  * Marks must never change what a template computes, so they count against none of its limits. A mark is the serial number of an
- * entry in a ring, and one bit for each kind of missing value that it stands for. If the ring has since overwritten that entry,
- * the report quotes the expression that used the value.
+ * entry in a ring, one bit for each kind of missing value that it stands for, and AT_END. If the ring has since overwritten that
+ * entry, the report quotes the expression that used the value.
  *
  * A report quotes only the template's text and the secret's path, because a computed key, and the keys that a secret does have, can
  * be secret themselves.
@@ -24,7 +24,8 @@
 #define NAMED_MAX  8
 #define SEARCH_MAX 2000 /* items in the arguments of one call; a map can contain itself */
 
-#define SERIAL_BITS (32 - MISSING_KINDS)
+#define AT_END      (UINT32_C(1) << 31) /* The text ends with a missing value that is empty. */
+#define SERIAL_BITS (31 - MISSING_KINDS)
 #define SERIAL_MASK ((UINT32_C(1) << SERIAL_BITS) - 1)
 
 struct miss {
@@ -172,6 +173,21 @@ static bool escapes_placeholder(const struct function *f)
         return strcmp(f->name, "urlquery") == 0 || strcmp(f->name, "html") == 0 || strcmp(f->name, "js") == 0;
 }
 
+bool run_miss_is_at_end(struct value v)
+{
+        return v.type == VALUE_STRING && v.miss && (v.text.len == 0 || (v.miss & AT_END));
+}
+
+/* A function's text is taken to end with its last argument, unless the format of printf ends with a slash of its own. */
+static bool ends_with_miss(const struct function *f, const struct value *args, size_t len)
+{
+        const struct text first = args[0].type == VALUE_STRING ? args[0].text : TEXT("");
+
+        if (strcmp(f->name, "printf") == 0 && first.len > 0 && first.p[first.len - 1] == '/')
+                return false;
+        return run_miss_is_at_end(args[len - 1]);
+}
+
 uint32_t run_miss_inherit(struct run *r, const struct function *f, const struct value *args, size_t len,
                           struct value made)
 {
@@ -186,7 +202,9 @@ uint32_t run_miss_inherit(struct run *r, const struct function *f, const struct 
         use = has_placeholder(made.text) || escapes_placeholder(f) ? USE_PRINTED : USE_ENCODED;
         for (size_t i = 0; i < len; i++)
                 mark = join(r, mark, mark_within(r, args[i], use, &searched));
-        return mark && !is_placeholder(args[0]) ? mark : 0;
+        if (!mark || is_placeholder(args[0]))
+                return 0;
+        return ends_with_miss(f, args, len) ? mark | AT_END : mark & ~AT_END;
 }
 
 static void describe(struct run *r, const struct miss *miss)

@@ -329,6 +329,22 @@ static void unset_variable_must_not_leave_an_empty_segment(void **state)
         ends("{{ $v := env `STAGE` }}{{ range loop 1000 }}{{ env `A` }}{{ end }}{{ printf `a//%s` $v }}", 0, NULL, "");
 }
 
+static void unset_variable_must_not_be_the_last_segment(void **state)
+{
+        (void)state;
+        ends("{{ secret (printf `kv/a/%s` (env `STAGE`)) }}", -ENOKEY,
+             "t:2:30: env `STAGE` is empty, so the path would name another secret; set the variable", "");
+        ends("{{ $p := print `kv/a/` (env `EMPTY` | toLower) }}{{ optionalSecret (print `/` $p) }}", -ENOKEY, NULL, "");
+        ends("{{ secret (printf `kv/a/%s/` (env `STAGE`)) }}", -ENOKEY, NULL, "");
+        ends("{{ $_ := secret `kv/db/` }}", 0, NULL, "kv/db ");
+        ends("{{ $_ := secret (printf `%s/kv/db/` (env `STAGE`)) }}", 0, NULL, "kv/db ");
+        ends("{{ $_ := secret (print (env `STAGE`) `/kv/db/`) }}", 0, NULL, "kv/db ");
+        ends("{{ $_ := secret (print (print `kv/db` (env `STAGE`)) `/`) }}", 0, NULL, "kv/db ");
+        ends("{{ $_ := secret (printf `kv/db%s` (env `STAGE`)) }}", 0, NULL, "kv/db ");
+        ends("{{ $_ := secret (printf `kv/db/%s` (or (env `STAGE`) ``)) }}", 0, NULL, "kv/db ");
+        ends("{{ $_ := secrets (printf `kv/db/%s` (env `STAGE`)) }}", 0, NULL, "kv/db ");
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -349,6 +365,7 @@ int main(void)
                 cmocka_unit_test(request_waits_for_the_secret_that_its_argument_comes_from),
                 cmocka_unit_test(discarded_output_may_lack_a_key),
                 cmocka_unit_test(unset_variable_must_not_leave_an_empty_segment),
+                cmocka_unit_test(unset_variable_must_not_be_the_last_segment),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
