@@ -1,5 +1,6 @@
 /* agent/fetch/source_read.c: what a GET gives: a database login with its lease, KV, a static role's credential. */
 #include <errno.h>
+#include <string.h>
 
 #include "agent/fetch/mounts.h"
 #include "agent/fetch/source.h"
@@ -55,6 +56,11 @@ static int read_answer(const struct source_answer *a, struct source_content *ret
         if (is_kv2 && !reply->inner.p) { /* {"data": null} can be written */
                 *ret_error = mem_strdup("this version of the secret has no data");
                 return -ENODATA;
+        }
+        if (mount_is_static(a->mount) && a->mount->kv_version != 2 && strstr(a->spec->path, "?version=")) {
+                *ret_error = mem_strdup("its mount keeps no versions, so Vault ignores ?version=N; remove that from "
+                                        "the path, or use KV version 2");
+                return -EINVAL;
         }
         r = source_take_lease(a, ret, ret_error);
         if (r < 0)

@@ -381,3 +381,16 @@ def test_default_is_not_stored_while_the_mount_is_missing(s):
     s.vault.write("sys/remount", {"from": kv, "to": f"{kv}-moved"})
     s.expect("out", "stored")
     assert s.vault.call("GET", path)["data"] == {"p": "stored"}
+
+
+def test_version_of_a_secret_needs_kv_version_2(s):
+    kv = s.mount("kv", "kv")
+    s.put(f"{kv}/app", {"p": "one"})
+    s.configure(s.secret("out", f"{kv}/app?version=1") + s.secret("newest", f"{kv}/app"))
+    s.start()
+    s.expect("newest", "one")
+    s.until("a verdict", lambda: s.read("out") or "keeps no versions" in s.read("log"))
+    assert not s.read("out")
+    s.vault.write(f"sys/mounts/{kv}/tune", {"options": {"version": "2"}})
+    s.put(f"{kv}/data/app", {"data": {"p": "two"}})
+    s.expect("out", "one")
