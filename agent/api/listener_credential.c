@@ -68,6 +68,20 @@ static struct config_secret *find_secret(const struct config *c, const char *nam
         return NULL;
 }
 
+/* A reload does not renew a credential, so a hook must know whether its unit gets the secret in that way. */
+static void note_in_hooks(const struct listeners *all, const struct credential_rule *rule, struct config_hooks *hooks)
+{
+        for (size_t i = 0; i < hooks->len; i++) {
+                struct config_hook *h = &hooks->items[i];
+
+                if (!h->has_default_action || unit_credentials_find_rule(all, rule->id, h->unit) != rule)
+                        continue;
+                h->credential_ids =
+                        mem_resize((void *)h->credential_ids, h->credential_ids_len + 1, sizeof(*h->credential_ids));
+                h->credential_ids[h->credential_ids_len++] = rule->id;
+        }
+}
+
 void listener_check_credentials(struct config_reader *r, const struct listeners *all)
 {
         const struct listener *listener = NULL;
@@ -79,12 +93,14 @@ void listener_check_credentials(struct config_reader *r, const struct listeners 
                 const struct credential_rule *rule = &all->rules[i];
                 struct config_secret *s = find_secret(r->config, rule->secret);
 
-                if (s)
-                        s->is_credential = listener != NULL;
-                else
+                if (!s) {
                         config_error_at(r, rule->where,
                                         "credential \"%s\" refers to \"%.64s\", but there is no such secret", rule->id,
                                         rule->secret);
+                        continue;
+                }
+                s->is_credential = listener != NULL;
+                note_in_hooks(all, rule, &s->hooks);
         }
         if (all->rules_len > 0 && !listener)
                 config_error_at(r, all->rules[0].where,

@@ -78,14 +78,17 @@ bool unit_credentials_read_name(const struct sockaddr_un *name, size_t len, char
 
 /* --- what it gets --- */
 
-static const struct credential_rule *find_rule(const struct waiting *w)
+const struct credential_rule *unit_credentials_find_rule(const struct listeners *all, const char *id, const char *unit)
 {
-        const struct listeners *all = config_part(w->all->ctx->config, &listener_part);
-
         for (size_t i = 0; i < all->rules_len; i++)
-                if (strcmp(all->rules[i].id, w->id) == 0 && fnmatch(all->rules[i].unit, w->unit, 0) == 0)
+                if (strcmp(all->rules[i].id, id) == 0 && fnmatch(all->rules[i].unit, unit, 0) == 0)
                         return &all->rules[i];
         return NULL;
+}
+
+static const struct credential_rule *find_rule(const struct waiting *w)
+{
+        return unit_credentials_find_rule(config_part(w->all->ctx->config, &listener_part), w->id, w->unit);
 }
 
 struct secret *unit_credentials_text(const struct credential_rule *rule, const struct secret *data, char **ret_why)

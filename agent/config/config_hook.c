@@ -108,7 +108,8 @@ static void read_hook(struct config_reader *r, const struct hcl_node *body, stru
         else if (h.unit && (!strchr(h.unit, '.') || !parse_is_printable(h.unit)))
                 config_error(r, config_member(body, "unit"),
                              "%s: unit \"%.100s\" has no type suffix; write it like nginx.service", title, h.unit);
-        if (h.unit && !h.action)
+        h.has_default_action = h.unit && !h.action;
+        if (h.has_default_action)
                 h.action = runner_actions[0];
         h.text = text_of(&h);
         hooks->items = mem_resize(hooks->items, hooks->len + 1, sizeof(*hooks->items));
@@ -147,6 +148,7 @@ void config_hooks_done(struct config_hooks *hooks)
                 mem_free(h->argv);
                 mem_free(h->pid_file);
                 mem_free(h->unit);
+                mem_free((void *)h->credential_ids);
                 mem_free(h->text);
         }
         mem_free(hooks->items);

@@ -37,6 +37,11 @@ struct runner_command {
         bool may_signal_agent;     /* pid_file is the agent's own, so a signal to the agent is intended. */
         uint64_t since_usec;       /* CLOCK_BOOTTIME: a program that started later gets no signal. 0: any does */
         const char *unit, *action; /* "nginx.service", "reload-or-restart": by the system's service manager, until its job is done */
+        /*
+         * The files and credential IDs that carry the new secret; each list ends in NULL, and may be NULL. If the unit reads one of
+         * them only when it starts, a restart replaces the reload.
+         */
+        const char *const *files, *const *credential_ids;
         const char *const *env;    /* "NAME=value", NULL at the end; wiped after use. NULL: RUNNER_PATH alone */
         uint64_t timeout_usec;     /* 0: none, for a program that stays */
         bool shares_output;        /* it writes where the agent does; else its output comes with its end */

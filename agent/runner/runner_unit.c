@@ -2,17 +2,23 @@
 #include "agent/runner/runner_unit.h"
 
 #include <errno.h>
+#include <fnmatch.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <systemd/sd-bus.h>
 #include <unistd.h>
 
+#include "agent/runner/runner.h"
 #include "agent/runner/runner_helper.h"
 #include "common/mem.h"
 
 #define MANAGER_NAME "org.freedesktop.systemd1"
 #define MANAGER_PATH "/org/freedesktop/systemd1"
 #define MANAGER      MANAGER_NAME ".Manager"
+#define UNIT         MANAGER_NAME ".Unit"
+#define SERVICE      MANAGER_NAME ".Service"
 
 static const char *const methods[] = {"ReloadOrRestartUnit",    "ReloadUnit", "RestartUnit", "TryRestartUnit",
                                       "ReloadOrTryRestartUnit", "StartUnit"};
@@ -81,18 +87,152 @@ static const char *method_of(const char *action)
         return methods[i];
 }
 
-int program_unit(const char *unit, const char *action)
+/* --- whether a reload would leave the unit with the old secret --- */
+
+/* The source may be a pattern or a directory of credentials, and the output may be a directory too. */
+static bool paths_overlap(const char *source, const char *output)
+{
+        size_t len = strlen(output);
+
+        if (strncmp(source, output, len) == 0 && (source[len] == '\0' || source[len] == '/'))
+                return true;
+        return fnmatch(source, output, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
+}
+
+static bool is_among_files(const char *source, const char *const *files)
+{
+        char real_source[PATH_MAX], real_file[PATH_MAX];
+        bool exists = realpath(source, real_source) != NULL;
+
+        for (; files && *files; files++) {
+                if (paths_overlap(source, *files))
+                        return true;
+                if (exists && realpath(*files, real_file) && paths_overlap(real_source, real_file))
+                        return true;
+        }
+        return false;
+}
+
+static bool is_our_credential(const struct runner_command *c, const char *id, const char *source)
+{
+        static const char *const stores[] = {"/etc/credstore", "/run/credstore"}; /* for a relative path */
+
+        for (const char *const *ours = c->credential_ids; ours && *ours; ours++)
+                if (strcmp(*ours, id) == 0)
+                        return true;
+        if (*source == '/')
+                return is_among_files(source, c->files);
+        for (size_t i = 0; i < array_len(stores); i++) {
+                cleanup_free char *path = mem_printf("%s/%s", stores[i], source);
+
+                if (is_among_files(path, c->files))
+                        return true;
+        }
+        return false;
+}
+
+/* Return: 1 if EnvironmentFile= names one of the files; 0; -errno. */
+static int find_environment_file(sd_bus *bus, const char *object, const struct runner_command *c, sd_bus_error *error)
+{
+        __attribute__((cleanup(sd_bus_message_unrefp))) sd_bus_message *list = NULL;
+        int r = sd_bus_get_property(bus, MANAGER_NAME, object, SERVICE, "EnvironmentFiles", error, &list, "a(sb)");
+        const char *path;
+        int is_optional;
+
+        if (r >= 0)
+                r = sd_bus_message_enter_container(list, 'a', "(sb)");
+        while (r >= 0 && (r = sd_bus_message_read(list, "(sb)", &path, &is_optional)) > 0)
+                if (is_among_files(path, c->files))
+                        return 1;
+        return r;
+}
+
+/* Return: 1 if LoadCredential= names one of the files or credentials; 0; -errno. */
+static int find_credential(sd_bus *bus, const char *object, const struct runner_command *c, sd_bus_error *error)
+{
+        __attribute__((cleanup(sd_bus_message_unrefp))) sd_bus_message *list = NULL;
+        int r = sd_bus_get_property(bus, MANAGER_NAME, object, SERVICE, "LoadCredential", error, &list, "a(ss)");
+        const char *id, *source;
+
+        if (sd_bus_error_has_name(error, SD_BUS_ERROR_UNKNOWN_PROPERTY)) { /* Credentials came with systemd 247. */
+                sd_bus_error_free(error);
+                return 0;
+        }
+        if (r >= 0)
+                r = sd_bus_message_enter_container(list, 'a', "(ss)");
+        while (r >= 0 && (r = sd_bus_message_read(list, "(ss)", &id, &source)) > 0)
+                if (is_our_credential(c, id, source))
+                        return 1;
+        return r;
+}
+
+/* Return: 1 if "reload-or-restart" would reload the unit; 0 if it would start or restart the unit; -errno. */
+static int would_reload(sd_bus *bus, const char *object, sd_bus_error *error)
+{
+        char *state = NULL;
+        int can_reload = 0;
+        int r = sd_bus_get_property_trivial(bus, MANAGER_NAME, object, UNIT, "CanReload", error, 'b', &can_reload);
+
+        if (r < 0 || !can_reload)
+                return r < 0 ? r : 0;
+        r = sd_bus_get_property_string(bus, MANAGER_NAME, object, UNIT, "ActiveState", error, &state);
+        if (r >= 0)
+                r = strcmp(state, "inactive") != 0 && strcmp(state, "failed") != 0;
+        free(state);
+        return r;
+}
+
+/*
+ * polkit sees a restart as another verb, so the action changes only if it would really reload the unit.
+ * Return: 1 if the unit must be restarted instead; 0; -errno.
+ */
+static int needs_restart(sd_bus *bus, const struct runner_command *c, sd_bus_error *error)
+{
+        char *object = NULL;
+        int r;
+
+        if ((!c->files && !c->credential_ids) || fnmatch("*.service", c->unit, 0) != 0)
+                return 0;
+        r = sd_bus_path_encode(MANAGER_PATH "/unit", c->unit, &object);
+        if (r >= 0)
+                r = would_reload(bus, object, error);
+        if (r > 0) {
+                r = find_environment_file(bus, object, c, error);
+                if (r == 0)
+                        r = find_credential(bus, object, c, error);
+        }
+        free(object);
+        return r;
+}
+
+/* --- the action --- */
+
+int program_unit(const struct runner_command *c)
 {
         sd_bus_error error = SD_BUS_ERROR_NULL;
+        const char *unit = c->unit, *action = c->action;
         struct job job = {0};
         sd_bus *bus = NULL;
         int r = sd_bus_open_system(&bus);
+        bool replaces_reload;
 
+        if (r >= 0)
+                r = needs_restart(bus, c, &error);
+        replaces_reload = r > 0;
+        if (replaces_reload) {
+                action = "restart";
+                dprintf(STDERR_FILENO, "%s reads the secret only when it starts, so it needs a restart\n", unit);
+        }
         if (r >= 0)
                 r = begin(bus, method_of(action), unit, &job, &error);
         if (r >= 0)
                 r = wait_for(bus, &job);
-        if (r < 0)
+        if (r == -EACCES && replaces_reload)
+                dprintf(STDERR_FILENO,
+                        "restart of %s: access denied; a reload would not renew the unit's secret, so add "
+                        "\"restart\" to the verbs of the polkit rule\n",
+                        unit);
+        else if (r < 0)
                 dprintf(STDERR_FILENO, "%s of %s: %s\n", action, unit, error.message ? error.message : strerror(-r));
         else if (strcmp(job.result, "done") != 0)
                 dprintf(STDERR_FILENO, "%s of %s: the job ended with \"%s\"; see its journal\n", action, unit,

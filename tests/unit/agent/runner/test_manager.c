@@ -15,6 +15,7 @@
 
 #include <cmocka.h>
 
+#include "agent/runner/runner.h"
 #include "agent/runner/runner_helper.h"
 #include "common/clock.h"
 #include "common/mem.h"
@@ -27,6 +28,12 @@
 /* --- the manager --- */
 
 static const char *job_type; /* of our own unit's job; NULL: it has none */
+
+static struct service { /* The properties of a hook's unit. */
+        bool can_reload;
+        const char *state, *environment_file;
+        const char *credential; /* The source of the credential "id". NULL stands for a systemd without credentials. */
+} service;
 
 static int send_removed(sd_bus *bus, const char *path, const char *unit, const char *result)
 {
@@ -54,6 +61,8 @@ static int start_job(sd_bus_message *m)
                 return sd_bus_reply_method_errorf(m, SD_BUS_ERROR_INVALID_ARGS, "what?");
         if (strcmp(unit, "none.service") == 0)
                 return sd_bus_reply_method_errorf(m, MANAGER ".NoSuchUnit", "Unit none.service not found.");
+        if (strcmp(unit, "denied.service") == 0)
+                return sd_bus_reply_method_errorf(m, SD_BUS_ERROR_INTERACTIVE_AUTHORIZATION_REQUIRED, "No.");
         snprintf(result, sizeof(result), "%.*s", (int)strcspn(unit, "."), unit);
         if (strcmp(result, "method") == 0)
                 snprintf(result, sizeof(result), "%s", sd_bus_message_get_member(m));
@@ -68,6 +77,16 @@ static int tell_property(sd_bus_message *m)
 
         if (sd_bus_message_read(m, "ss", &interface, &name) < 0)
                 return -1;
+        if (strcmp(name, "CanReload") == 0)
+                return sd_bus_reply_method_return(m, "v", "b", service.can_reload);
+        if (strcmp(name, "ActiveState") == 0)
+                return sd_bus_reply_method_return(m, "v", "s", service.state);
+        if (strcmp(name, "EnvironmentFiles") == 0)
+                return sd_bus_reply_method_return(m, "v", "a(sb)", 2, "/etc/other", 1, service.environment_file, 0);
+        if (strcmp(name, "LoadCredential") == 0 && !service.credential)
+                return sd_bus_reply_method_errorf(m, SD_BUS_ERROR_UNKNOWN_PROPERTY, "Unknown property.");
+        if (strcmp(name, "LoadCredential") == 0)
+                return sd_bus_reply_method_return(m, "v", "a(ss)", 1, "id", service.credential);
         if (strcmp(name, "Job") == 0)
                 return sd_bus_reply_method_return(m, "v", "(uo)", job_type ? 7 : 0, job_type ? "/job/7" : "/");
         return sd_bus_reply_method_return(m, "v", "s", job_type);
@@ -152,7 +171,7 @@ static const char *action;
 static int act(struct world *w, const char *unit)
 {
         (void)w;
-        return program_unit(unit, action);
+        return program_unit(&(struct runner_command){.unit = unit, .action = action});
 }
 
 static void each_action_is_its_method(void **state)
@@ -195,6 +214,68 @@ static void the_jobs_end_is_the_commands(void **state)
         assert_run(w, act, "done.service", 1, "", "restart of done.service: No such file or directory\n");
 }
 
+static const char *credential_id;
+
+static int act_by_default(struct world *w, const char *unit)
+{
+        const char *const files[] = {"/run/out/db.env", "/run/out/set", "/run/credstore/key", NULL};
+        const char *const ids[] = {credential_id, NULL};
+
+        (void)w;
+        return program_unit(&(struct runner_command){
+                .unit = unit, .action = "reload-or-restart", .files = files, .credential_ids = ids});
+}
+
+#define NEEDS_RESTART " reads the secret only when it starts, so it needs a restart\n"
+
+static void unit_that_reads_the_secret_at_its_start_is_restarted(void **state)
+{
+        static const struct {
+                struct service service;
+                const char *credential_id;
+                bool is_restarted;
+        } cases[] = {
+                {{true, "active", "/run/out/db.env", NULL}, NULL, true},
+                {{true, "activating", "/run/out/*.env", NULL}, NULL, true},
+                {{true, "active", "/run/out/set/env", NULL}, NULL, true},
+                {{true, "active", "/etc/env", "/run/out/db.env"}, NULL, true},
+                {{true, "active", "/etc/env", "/run/out"}, NULL, true},
+                {{true, "active", "/etc/env", "key"}, NULL, true},
+                {{true, "active", "/etc/env", "/run/credential.sock"}, "id", true},
+                {{true, "active", "/etc/env", "/run/credential.sock"}, "other", false},
+                {{true, "active", "/run/out/db.env.local", "/run/out/db"}, NULL, false},
+                {{true, "active", "/etc/env", NULL}, "id", false},
+                {{true, "inactive", "/run/out/db.env", NULL}, NULL, false},
+                {{true, "failed", "/run/out/db.env", NULL}, NULL, false},
+                {{false, "active", "/run/out/db.env", NULL}, NULL, false},
+        };
+        static const char restarted[] = "method.service" NEEDS_RESTART "restart of method.service: the job ended with "
+                                        "\"RestartUnit\"; see its journal\n";
+        static const char unchanged[] =
+                "reload-or-restart of method.service: the job ended with \"ReloadOrRestartUnit\"; see its journal\n";
+        struct world *w = *state;
+
+        for (size_t i = 0; i < array_len(cases); i++) {
+                service = cases[i].service;
+                credential_id = cases[i].credential_id;
+                start_manager(w);
+                assert_run(w, act_by_default, "method.service", 1, "", cases[i].is_restarted ? restarted : unchanged);
+                stop_manager(w);
+        }
+}
+
+static void refused_restart_names_the_polkit_verb(void **state)
+{
+        struct world *w = *state;
+
+        service = (struct service){true, "active", "/run/out/db.env", NULL};
+        start_manager(w);
+        assert_run(w, act_by_default, "denied.service", 1, "",
+                   "denied.service" NEEDS_RESTART "restart of denied.service: access denied; a reload would not renew "
+                   "the unit's secret, so add \"restart\" to the verbs of the polkit rule\n");
+        stop_manager(w);
+}
+
 static uint64_t call_timeout_usec;
 
 /* The timeout that the code asks for is recorded and replaced, because a busy machine can exceed it. */
@@ -235,6 +316,8 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 T(each_action_is_its_method),
                 T(the_jobs_end_is_the_commands),
+                T(unit_that_reads_the_secret_at_its_start_is_restarted),
+                T(refused_restart_names_the_polkit_verb),
                 T(a_restart_of_our_own_is_told_from_a_stop),
         };
 
