@@ -196,15 +196,27 @@ char *config_explain_owner(const struct fs_owner *owner)
         return NULL;
 }
 
-/* This is only a warning, because the agent may run as another user, or its unit may add the group. */
+static bool has_owner(const char *path, uid_t uid, gid_t gid)
+{
+        struct stat st;
+
+        return fs_stat(path, FS_FOLLOW, &st) == 0 && (uid == (uid_t)-1 || st.st_uid == uid) &&
+               (gid == (gid_t)-1 || st.st_gid == gid);
+}
+
+/*
+ * This is only a warning, because the agent may run as another user, or its unit may add the group. The installers recognise
+ * an output that would block the start by the words "is required, but cannot be written".
+ */
 void config_check_owner(struct config_reader *r, const char *where, const char *path, uid_t uid, gid_t gid,
-                        bool in_place)
+                        bool in_place, bool is_required)
 {
         cleanup_free char *directory = NULL, *refusal = NULL;
         struct fs_owner owner = {.uid = uid, .gid = gid};
+        bool blocks_start;
         struct stat st;
 
-        if (!config_flags()->is_check || r->depth != CONFIG_FULL || r->owner_warnings == OWNER_WARNINGS_MAX)
+        if (!config_flags()->is_check || r->depth != CONFIG_FULL)
                 return;
         directory = config_folder_of(path);
         if (fs_stat(directory, FS_FOLLOW, &st) == 0 && (st.st_mode & S_ISGID) && st.st_gid == gid)
@@ -214,7 +226,11 @@ void config_check_owner(struct config_reader *r, const char *where, const char *
         refusal = config_explain_owner(&owner);
         if (!refusal || fs_is_null(path))
                 return;
-        r->owner_warnings++;
-        config_warn_at(r, where, "%.200s cannot be written if the agent has the user and groups of this check: %s",
-                       path, refusal);
+        /* The agent overwrites a file that it cannot replace, which can work if the file already has its owner. */
+        blocks_start = is_required && !has_owner(path, uid, gid);
+        if (r->owner_warnings[blocks_start] == OWNER_WARNINGS_MAX)
+                return;
+        r->owner_warnings[blocks_start]++;
+        config_warn_at(r, where, "%.200s %scannot be written if the agent has the user and groups of this check: %s",
+                       path, blocks_start ? "is required, but " : "", refusal);
 }

@@ -231,10 +231,8 @@ static void read_output(struct config_reader *r, const char *label, const struct
         check_mode(r, body, title, &o, s->spec.bundle);
         check_format(r, body, title, &o, &s->spec);
         check_decode(r, body, title, &o, &s->spec);
-        if (config_check_path(r, o.where, word, o.path) && r->depth == CONFIG_FULL) {
+        if (config_check_path(r, o.where, word, o.path) && r->depth == CONFIG_FULL)
                 check_memory(r, body, title, &o);
-                config_check_owner(r, o.where, o.path, o.uid, o.gid, o.in_place);
-        }
         if (config_overwrites(o.path, false, o.password_file))
                 config_error(r, body, "%s would overwrite its password_file; give each a path of its own", title);
         config_check_own_file(r, o.where, o.path, false);

@@ -6,11 +6,23 @@ services_running() {
                 while read -r unit _; do echo "$unit"; done
 }
 
+# services_next_groups UNIT: prints ",GID" for each group that the unit gets at its next start. The running agent lacks any that
+# were added since its own start.
+services_next_groups() (
+        set -f
+        user=$(systemctl show --property=User --value "$1")
+        for group in $(systemctl show --property=Group,SupplementaryGroups --value "$1") ${user:+$(id -G -- "$user" 2>/dev/null)}; do
+                case $group in *[!0-9]*) group=$(getent group -- "$group" | cut -d: -f3) ;; esac
+                printf %s "${group:+,$group}"
+        done
+)
+
 # services_run_like UNIT PID COMMAND...: runs the command with the user, groups, capabilities and settings of the running agent,
 # because that user may control the program or its configuration. Variables can hold secrets, so they go through a pipe.
 services_run_like() (
         proc=/proc/$2
         caps=$(systemctl show --property=AmbientCapabilities --value "$1" | sed 's/ *cap_/,+/g; s/^,//')
+        next_groups=$(services_next_groups "$1")
         shift 2
         while read -r name first others; do
                 case $name in
@@ -29,7 +41,7 @@ services_run_like() (
                         -e "s/^([A-Za-z_]\w*)=.*/export 'lk_&'; names=\$names' \1=\${lk_\1}';/p" "$proc/environ" | tr -d '\0'
                 echo 'exec env -S "-i $names" "$program" "$@"'
         } | env -i PATH="$PATH" setsid --wait timeout -s KILL 60 setpriv --no-new-privs --reuid="$uid" --regid="$gid" \
-                --groups="$groups" ${caps:+"--inh-caps=$caps" "--ambient-caps=$caps"} sh -s -- "$@"
+                --groups="$groups$next_groups" ${caps:+"--inh-caps=$caps" "--ambient-caps=$caps"} sh -s -- "$@"
 )
 
 # services_hold_back UNIT MESSAGES REMEDY: explains why the unit is not restarted.
@@ -40,7 +52,18 @@ leasekeeper: $1 keeps running the previous version; $3, then run: systemctl rest
 END
 }
 
-# services_check UNIT: runs the unit's command with -check, and fails if that reports errors or a file that the new version would close.
+# services_is_refused PID OUTPUT: succeeds if the output of a failed -check shows that the new agent would not start.
+services_is_refused() {
+        case $2 in
+        *'Invalid: '* | *'correct it or unset it'*) ;;
+        # If an argument is empty or contains a space, the check got other arguments than the agent does.
+        *'see leasekeeperd --help'*) ! grep -Eqz '^$|[[:space:]]' "/proc/$1/cmdline" ;;
+        *) return 1 ;;
+        esac
+}
+
+# services_check UNIT: runs the unit's command with -check. It fails if that reports errors, a required file that cannot be written,
+# or a file that the new version would close.
 # Only systemd can run a command with a wrapper, a variable or a quoted argument, so such a unit passes with a notice.
 services_check() (
         unit=$1 output=
@@ -53,11 +76,13 @@ services_check() (
         if [ "$(basename -- "$(readlink -f -- "${1:-/}")")" = leasekeeperd ] && cd "/${directory#*/}" &&
                 output=$(services_run_like "$unit" "$pid" "$@" -check 2>&1); then
                 # Health would not show that a reader is locked out, and a rollback would not reopen the file, so the operator decides first.
-                closed=$(printf '%s\n' "$output" | grep -F 'other users lose access') || return 0
-                services_hold_back "$unit" "$closed" "follow the warnings above"
+                # An agent that cannot write a required file does not become ready, and blocks the units that are ordered after it.
+                warnings=$(printf '%s\n' "$output" | grep -F -e 'other users lose access' -e 'is required, but cannot be written') ||
+                        return 0
+                services_hold_back "$unit" "$warnings" "follow the warnings above"
                 return 1
         fi
-        if [ "${output#*Invalid: }" = "$output" ]; then
+        if ! services_is_refused "$pid" "$output"; then
                 echo "leasekeeper: the configuration of $unit was not checked: ${output:-its command cannot be run with -check}" >&2
                 return
         fi

@@ -1,5 +1,6 @@
 """The installers restart only those agents whose configuration the new program accepts."""
 
+import grp
 import os
 import shutil
 import subprocess
@@ -18,7 +19,9 @@ list-units*) for unit in *.service; do echo "$unit loaded active running Leaseke
 "show --property=ExecStart") echo "{ path=/x ; argv[]=$(cat "$4") ; ignore_errors=no ; pid=7 ; code=(null) ; status=0/0 }" ;;
 "show --property=WorkingDirectory") echo ;;
 "show --property=MainPID") cat pid ;;
-"show --property=AmbientCapabilities") echo cap_chown cap_fowner ;;
+"show --property=AmbientCapabilities") cat "${0%/*}/caps" 2>/dev/null || echo cap_chown cap_fowner ;;
+"show --property=User") cat "${0%/*}/user" 2>/dev/null || : ;;
+"show --property=Group,SupplementaryGroups") cat "${0%/*}/groups" 2>/dev/null || : ;;
 try-restart*) shift && echo "$@" >restarted ;;
 *) exit 1 ;;
 esac
@@ -32,6 +35,7 @@ def write_program(path, text):
 
 def upgrade(directory, pid):
     write_program(directory / "systemctl", SYSTEMCTL)
+    (directory / "restarted").unlink(missing_ok=True)
     (directory / "pid").write_text(str(pid))
     script = f'. "{TOP}/systemd/static/restart.sh"; services_restart systemctl "$(services_running)"'
     return subprocess.run(["sh", "-euc", script], cwd=directory, env={"PATH": f"{directory}:{os.environ['PATH']}"},
@@ -67,6 +71,58 @@ def test_agent_that_would_close_a_file_keeps_running(scratch, tmp_path):
         assert str(output) in messages and "other users lose access" in messages and "a.service keeps running" in messages
         agent.edit("destination", 'perms = "0640" destination')
         assert upgrade(tmp_path, os.getpid()) == "" and (tmp_path / "restarted").exists()
+
+
+@pytest.mark.parametrize(("option", "env", "error"), [("", {"VAULT_LOG_FORMAT": "text"}, "VAULT_LOG_FORMAT must be"),
+                                                      ("-log-format=json", {"VAULT_LOG_LEVEL": "verbose"}, "VAULT_LOG_LEVEL must be"),
+                                                      ("---log-level=info", {}, "unknown option ---log-level"),
+                                                      ("-log-level=info", {"VAULT_LOG_LEVEL": "verbose"}, None)])
+def test_agent_with_a_refused_option_or_variable_keeps_running(scratch, tmp_path, option, env, error):
+    agent = Agent.as_vault(scratch, "http://127.0.0.1:1").configure(TEMPLATE)
+    (tmp_path / "a.service").write_text(f"{agent.link} agent -config {agent.config_file} {option}")
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, env={"VAULT_ADDR": "http://127.0.0.1:1"} | env) as running:
+        messages = upgrade(tmp_path, running.pid)
+    assert (tmp_path / "restarted").exists() == (error is None), messages
+    assert error in messages and "a.service keeps running" in messages if error else messages == ""
+
+
+def test_agent_with_a_quoted_argument_is_restarted(tmp_path, scratch):
+    agent = Agent.as_vault(scratch, "http://127.0.0.1:1").configure(TEMPLATE)
+    (tmp_path / "a.service").write_text(f"{agent.link} agent -config {agent.config_file} -log-file /var/log/my agent")
+    with subprocess.Popen(["cat", "-", "/var/log/my agent"], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL) as running:
+        assert "not checked" in upgrade(tmp_path, running.pid)
+    assert (tmp_path / "restarted").exists()
+
+
+@pytest.mark.parametrize("output", ['template { contents = "a"  destination = "@/out"  group = "GID"  REQUIRED }',
+                                    'secret "a" { path = "kv/a"  file "@/out" { allow_disk = true  group = "GID" }  REQUIRED }'],
+                         ids=["template", "file"])
+def test_agent_that_could_not_write_a_required_file_keeps_running(scratch, tmp_path, output):
+    agent = Agent(scratch, "https://127.0.0.1:1", user=scratch.ids.agent)
+    group = grp.getgrnam("daemon")  # The user daemon has this group.
+    (tmp_path / "a.service").write_text(f"{agent.program} -config {agent.config_file}")
+
+    def is_restarted(required="", **unit):
+        agent.configure(output.replace("GID", str(group.gr_gid)).replace("REQUIRED", required))
+        for name in ("user", "groups", "caps"):
+            (tmp_path / name).write_text(unit.get(name, ""))
+        with subprocess.Popen(["cat"], stdin=subprocess.PIPE, user=agent.uid, group=agent.uid, extra_groups=[]) as running:
+            messages = upgrade(tmp_path, running.pid)
+        if (tmp_path / "restarted").exists():
+            assert messages == "", messages
+            return True
+        assert "usermod -aG" in messages and "a.service keeps running" in messages, messages
+        return False
+
+    assert not is_restarted()
+    assert not is_restarted(groups="no-such-group")
+    assert is_restarted("required = false") and is_restarted(caps="cap_chown")
+    # The running agent lacks a group that the operator has just added, but the next one gets it.
+    assert is_restarted(groups="daemon") and is_restarted(groups=f"\n4242 {group.gr_gid}") and is_restarted(user="daemon")
+    (agent.dir / "out").touch(0o640)
+    assert not is_restarted()
+    os.chown(agent.dir / "out", agent.uid, group.gr_gid)
+    assert is_restarted()
 
 
 def test_check_sees_the_variables_of_the_running_agent(scratch, tmp_path):
