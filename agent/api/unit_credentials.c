@@ -32,6 +32,9 @@
 #define TOO_LONG       ((size_t)1 << 20) /* more is no credential to systemd: the unit fails to start */
 #define FAIL_WAIT_MSEC 1000
 
+/* systemd takes an end of the stream for the end of a credential. The only way to refuse is to send more than TOO_LONG bytes. */
+static const char filler[64 << 10];
+
 struct waiting {
         struct unit_credentials *all;
         TAILQ_ENTRY(waiting) link;
@@ -39,6 +42,7 @@ struct waiting {
         char *unit, *id;
         char *why;           /* it waits; NULL: it has not had to */
         struct secret *text; /* what it gets; NULL: not there yet */
+        bool is_refused;     /* It gets filler instead of a text. */
         size_t sent;
         struct loop_watch *watch; /* while it is sent */
 };
@@ -125,6 +129,11 @@ static struct secret *text_of(const struct credential_rule *rule, const struct s
 
 /* --- one unit --- */
 
+static bool is_answered(const struct waiting *w)
+{
+        return w->text || w->is_refused;
+}
+
 static void look_later(struct unit_credentials *c)
 {
         if (loop_timer_due(c->look) == USEC_NEVER)
@@ -157,11 +166,13 @@ static void finish(struct waiting *w)
 static void go_on_sending(int fd, unsigned what, void *arg)
 {
         struct waiting *w = arg;
-        size_t len = secret_len(w->text);
+        size_t len = w->is_refused ? TOO_LONG + 1 : secret_len(w->text);
 
         (void)what;
         while (w->sent < len) {
-                ssize_t n = send(fd, secret_bytes(w->text) + w->sent, len - w->sent, MSG_NOSIGNAL | MSG_DONTWAIT);
+                const char *bytes = w->is_refused ? filler : secret_bytes(w->text) + w->sent;
+                ssize_t n =
+                        send(fd, bytes, w->is_refused ? sizeof(filler) : len - w->sent, MSG_NOSIGNAL | MSG_DONTWAIT);
 
                 if (n < 0 && errno == EAGAIN) {
                         if (!w->watch)
@@ -195,9 +206,13 @@ static void answer(struct waiting *w)
         cleanup_free char *why = NULL;
 
         if (!rule) {
-                log_warn("credential %s: denied to %s: no credential block matches", w->id, w->unit);
+                log_warn("credential %s: denied to %s: no credential block matches, so the unit will fail to start; "
+                         "add a "
+                         "block, or remove the unit's LoadCredential=",
+                         w->id, w->unit);
                 socket_audit_count_denied(w->all->audit);
-                finish(w);
+                w->is_refused = true;
+                go_on_sending(w->fd, LOOP_WRITE, w);
                 return;
         }
         w->text = text_of(rule, s, &why);
@@ -221,7 +236,7 @@ void unit_credentials_look(struct unit_credentials *c)
 
         for (w = TAILQ_FIRST(&c->waiting); w; w = next) {
                 next = TAILQ_NEXT(w, link);
-                if (!w->text)
+                if (!is_answered(w))
                         answer(w);
         }
 }
@@ -319,15 +334,13 @@ struct unit_credentials *unit_credentials_new(const struct output_context *ctx, 
         return c;
 }
 
-/* More than a credential may have: the one way to say "failed" that systemd understands. Waits, as the loop has ended. */
+/* This refusal blocks, because the loop has ended. */
 static void fail(struct waiting *w)
 {
-        static const char nothing[64 << 10];
-
-        for (size_t sent = 0; sent <= TOO_LONG; sent += sizeof(nothing)) {
+        for (size_t sent = 0; sent <= TOO_LONG; sent += sizeof(filler)) {
                 struct pollfd p = {.fd = w->fd, .events = POLLOUT};
 
-                if (poll(&p, 1, FAIL_WAIT_MSEC) != 1 || send(w->fd, nothing, sizeof(nothing), MSG_NOSIGNAL) < 0)
+                if (poll(&p, 1, FAIL_WAIT_MSEC) != 1 || send(w->fd, filler, sizeof(filler), MSG_NOSIGNAL) < 0)
                         break;
         }
         log_warn("credential %s: the agent is shutting down, so %s will fail to start", w->id, w->unit);
@@ -341,7 +354,7 @@ struct unit_credentials *unit_credentials_free(struct unit_credentials *c)
 
         store_unsubscribe(c->ctx->store, on_change, c);
         while ((w = TAILQ_FIRST(&c->waiting))) {
-                if (w->text || !are_kept)
+                if (is_answered(w) || !are_kept)
                         fail(w);
                 else
                         waiting_free(w);
@@ -357,7 +370,7 @@ void unit_credentials_troubles(const struct unit_credentials *c, struct health *
         const struct waiting *w;
 
         TAILQ_FOREACH (w, &c->waiting, link) {
-                const struct credential_rule *rule = w->text ? NULL : find_rule(w);
+                const struct credential_rule *rule = is_answered(w) ? NULL : find_rule(w);
                 const struct store_secret *s = rule ? store_find(c->ctx->store, rule->secret) : NULL;
                 cleanup_free char *detail = NULL;
 

@@ -108,6 +108,19 @@ static void assert_given(struct world *w, int fd, const char *text)
         close(fd);
 }
 
+/* systemd fails the start if it receives more than 1 MiB. */
+static void assert_refused(struct world *w, int fd)
+{
+        cleanup_buf struct buf in = BUF_INIT;
+        cleanup_free char *zeros = NULL;
+
+        client_receive(w, fd, &in, NULL);
+        assert_true(in.len > 1 << 20);
+        zeros = mem_new(in.len);
+        assert_memory_equal(buf_text(&in), zeros, in.len);
+        close(fd);
+}
+
 static void assert_waits(struct world *w, int fd)
 {
         struct pollfd p = {.fd = fd, .events = POLLIN};
@@ -132,15 +145,31 @@ static void each_gets_what_the_first_block_says(void **state)
                          2); /* each secret once: it is held for the grace, as any that was read without a name */
 }
 
-static void a_unit_without_a_block_gets_nothing_at_once(void **state)
+static void a_unit_without_a_block_fails_to_start(void **state)
 {
         struct world *w = *state;
 
         world_publish(w, "db", DB_DATA, 60);
-        assert_given(w, ask("other.service", "all"), "");
-        assert_given(w, ask("notesd.service", "unknown"), "");
-        assert_given(w, ask("notesd.service.d", "port"), "");
+        assert_refused(w, ask("other.service", "all"));
+        assert_refused(w, ask("notesd.service", "unknown"));
+        assert_refused(w, ask("notesd.service.d", "port"));
         assert_int_equal(w->given, 0);
+}
+
+/* A value that followed the first part of a refusal would make a wrong credential. */
+static void slow_refusal_delays_nobody_and_survives_a_new_block(void **state)
+{
+        struct world *w = *state;
+        int slow;
+
+        world_publish(w, "db", DB_DATA, 60);
+        w->listeners.rules_len = 3;
+        slow = ask("notesd.service", "all");
+        assert_given(w, ask("worker@1.service", "password"), "u-1");
+        w->listeners.rules_len = array_len(rules);
+        output_socket.reconfigure(w->output, &w->config);
+        assert_refused(w, slow);
+        assert_given(w, ask("notesd.service", "all"), DB_DATA);
 }
 
 static void nobody_but_root_is_believed(void **state)
@@ -207,7 +236,7 @@ static void invalid_base64_is_waited_out(void **state)
         reasons = health_reasons(&h);
         assert_non_null(strstr(json_string_value(json_array_get(reasons, 0)),
                                "the field \"p12\" is not a string of padded base64"));
-        world_publish(w, "db", "{\"p12\":\"\\n\"}", 60); /* An empty credential would look like a denial. */
+        world_publish(w, "db", "{\"p12\":\"\\n\"}", 60); /* It decodes to an empty credential. */
         assert_waits(w, fd);
         world_publish(w, "db", "{\"p12\":\"YQ==\"}", 60);
         assert_given(w, fd, "a");
@@ -285,7 +314,7 @@ static void a_reload_takes_the_right_away(void **state)
         assert_waits(w, fd);
         w->listeners.rules_len = 3;
         output_socket.reconfigure(w->output, &w->config);
-        assert_given(w, fd, "");
+        assert_refused(w, fd);
 }
 
 static unsigned open_files(void)
@@ -368,7 +397,8 @@ int main(void)
         const struct CMUnitTest anybody[] = {cmocka_unit_test(names_that_systemd_does_not_give_are_refused)};
         const struct CMUnitTest as_root[] = {
                 T(each_gets_what_the_first_block_says),
-                T(a_unit_without_a_block_gets_nothing_at_once),
+                T(a_unit_without_a_block_fails_to_start),
+                T(slow_refusal_delays_nobody_and_survives_a_new_block),
                 T(nobody_but_root_is_believed),
                 T(what_is_not_there_yet_is_waited_for),
                 T(health_says_who_waits),
