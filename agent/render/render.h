@@ -37,6 +37,7 @@ struct renders {
         const struct renders_config *config;
         struct loop_timer *judge, *patience;
         struct child *child;
+        char *tmp_error;        /* the result of private_tmp_error() */
         json_t *swept;          /* for place_sweep() */
         uint64_t patience_usec; /* CLOCK_BOOTTIME: after a start or reload, actions wait until then for all files */
         uint64_t failed_usec;   /* CLOCK_BOOTTIME: since when a template has failed for good; 0: none has */

@@ -1,0 +1,121 @@
+"""Outputs under the packaged unit reach their readers: a hook renews what a unit reads at its start, and the sandbox hides nothing."""
+
+import pytest
+
+from box import wait_until
+
+CONFIG = "/etc/leasekeeper/agent.hcl"
+RULES = "/etc/polkit-1/rules.d/leasekeeper-hooks.rules"
+OUT = "/run/leasekeeper/out"
+CREDENTIALS = "/run/leasekeeper/credential.sock"
+RELOAD = "ExecReload=/bin/sh -c 'echo reload >>/run/app.log'"
+HOOK = 'on_change { unit = "app.service" }'
+ENV_FILE = f'file "{OUT}/app.env" {{ format = "env" }}'
+TEMPLATE = 'template { contents = "USERNAME={{ (secret `CREDS`).Data.username }}"  perms = "0600"  destination = "%s"  %s }\n'
+
+
+def secret(*blocks):
+    return f'secret "app" {{ path = "CREDS"  grace = "1s"  mint_burst = 20\n {" ".join(blocks)} }}\n'
+
+
+def credential(unit, name="app"):
+    return f'credential "user" {{ unit = "{unit}"  secret = "{name}"  field = "username" }}\n'
+
+
+def configure(d, blocks):
+    listener = f'listener "credential" {{ address = "{CREDENTIALS}" }}\n' if 'credential "' in blocks else ""
+    # A template uses the first block that has its path, so these blocks precede the secret "db".
+    d.box.put(CONFIG, blocks.replace("CREDS", d.stand.names.creds_path) + listener + d.agent_config(), "0640", "root:leasekeeper")
+    d.box.sh("systemctl reset-failed && systemctl restart leasekeeperd")
+
+
+@pytest.fixture
+def site(deployed):
+    d = deployed
+    d.box.sh(f"sed s/nginx/app/ /usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules >{RULES}")
+    yield d
+    configure(d, "")
+    d.box.sh(f"systemctl stop app; rm -f /etc/systemd/system/app.service /etc/default/app /run/app.log {RULES}")
+    d.box.sh("systemctl daemon-reload")
+    d.start()
+
+
+def start_app(d, blocks, settings):
+    """The hook of the first version starts the unit, which logs each start and reload."""
+    d.box.put("/etc/systemd/system/app.service", "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
+              f"ExecStart=/bin/sh -c 'echo start >>/run/app.log'\n{settings}\n")
+    d.box.sh(f"ln -s {OUT}/app.env /etc/default/app && systemctl daemon-reload")
+    configure(d, blocks)
+    d.box.sh("leasekeeper wait -timeout 60s && systemctl start app && : >/run/app.log")
+
+
+def health(d):
+    return d.box.try_sh("leasekeeper health").stdout
+
+
+HOOKS = {
+    "environment file": (secret(ENV_FILE, HOOK), f"EnvironmentFile={OUT}/app.env", "start"),
+    "link to an environment file": (secret(ENV_FILE, HOOK), "EnvironmentFile=-/etc/default/app", "start"),
+    "template with the hook": (secret() + TEMPLATE % (f"{OUT}/app.env", HOOK), f"EnvironmentFile={OUT}/app.env", "start"),
+    "template of the secret": (secret(HOOK) + TEMPLATE % (f"{OUT}/app.env", ""), f"EnvironmentFile={OUT}/app.env", "start"),
+    "credential block": (secret(HOOK) + credential("a*.service"), f"LoadCredential=user:{CREDENTIALS}", "start"),
+    "credential from a directory": (secret(f'directory "{OUT}/app" {{ }}', HOOK), f"LoadCredential=user:{OUT}/app/username", "start"),
+    "file that the program reads": (secret(ENV_FILE, HOOK), f"EnvironmentFile={OUT}/db.env", "reload"),
+    "credential that is not loaded": (secret(HOOK) + credential("a*.service"), "", "reload"),
+    "credential of another secret": (secret(HOOK) + credential("app.service", "db") + credential("a*.service"),
+                                     f"LoadCredential=user:{CREDENTIALS}", "reload"),
+    "explicit action": (secret(ENV_FILE, HOOK.replace("}", 'action = "reload-or-restart" }')),
+                        f"EnvironmentFile={OUT}/app.env", "reload"),
+}
+
+
+@pytest.mark.parametrize("case", HOOKS)
+def test_default_action_restarts_only_a_unit_that_a_reload_would_not_serve(site, case):
+    blocks, setting, expected = HOOKS[case]
+    start_app(site, blocks, f"{setting}\n{RELOAD}")
+    site.box.sh("leasekeeper rotate app && leasekeeper wait -strict -timeout 60s")
+    assert site.box.sh("cat /run/app.log") == f"{expected}\n"
+
+
+def test_unit_without_a_reload_needs_no_other_polkit_verb(site):
+    site.box.sh(f"sed -i '/verbs =/s/, \"restart\"//' {RULES}")
+    start_app(site, secret(ENV_FILE, HOOK), f"EnvironmentFile={OUT}/app.env")
+    site.box.sh("leasekeeper rotate app && leasekeeper wait -strict -timeout 60s")
+    assert site.box.sh("cat /run/app.log") == "start\n"
+
+
+@pytest.mark.ci
+def test_refused_restart_keeps_the_lease_until_polkit_permits_it(site):
+    d = site
+    d.box.sh(f"sed -i '/verbs =/s/, \"restart\"//' {RULES}")
+    start_app(d, secret(ENV_FILE, HOOK), f"EnvironmentFile={OUT}/app.env\n{RELOAD}")
+    user = d.box.sh(f". {OUT}/app.env && printf %s $USERNAME")
+    d.box.sh("leasekeeper rotate app")
+    wait_until("the refusal", lambda: 'add "restart" to the verbs' in health(d))
+    assert d.box.try_sh("leasekeeper wait -timeout 3s").returncode != 0  # That is three times the grace period.
+    assert user in d.stand.users() and d.box.sh("cat /run/app.log") == ""
+    d.box.sh(f"sed -i '/verbs =/s/]/, \"restart\"]/' {RULES}")
+    wait_until("the old user to be dropped", lambda: user not in d.stand.users())
+    assert d.box.sh("cat /run/app.log") == "start\n"
+
+
+def test_output_in_dev_shm_survives_a_stop(site):
+    configure(site, secret('file "/dev/shm/app/env" { group = "notes" }'))
+    site.box.sh("systemctl stop notesd.socket notesd && test -s /dev/shm/app/env")
+    site.box.sh("systemctl stop leasekeeperd.socket leasekeeperd && test -s /dev/shm/app/env")
+
+
+@pytest.mark.parametrize(("blocks", "sandbox", "is_reported"), [
+    (TEMPLATE % ("/tmp/app/env", ""), "", True),
+    (secret('file "/var/tmp/app/env" { allow_disk = true }'), "", True),
+    (TEMPLATE % ("/tmp/app/env", 'command = "true"'), "", False),
+    (secret('file "/tmp/app/env" { }', 'on_change { exec = ["/bin/true"] }'), "", False),
+    (TEMPLATE % ("/tmp/app/env", ""), "BindPaths=/run/leasekeeper/out:/tmp/app", False),
+    (TEMPLATE % ("/tmp/app/env", ""), "PrivateTmp=no\nReadWritePaths=/tmp", False),
+], ids=["template", "file", "command", "hook", "shared directory", "shared tmp"])
+def test_health_reports_an_output_in_the_private_tmp(site, blocks, sandbox, is_reported):
+    site.box.drop_in("leasekeeperd.service", f"[Service]\n{sandbox}\n")
+    configure(site, blocks)
+    assert ("/tmp/app/env is in the unit's private /tmp" in health(site)) == is_reported
+    site.box.sh(f"sed -Ei 's,(/var)?/tmp/app/env,{OUT}/moved,' {CONFIG} && leasekeeper reload")
+    assert "private /tmp" not in health(site)
