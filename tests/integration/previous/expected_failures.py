@@ -49,6 +49,7 @@ HIDING_COMMENTS = ['# one\\r# two\\r  on_hup = "wrong"\\r', '# one\\rpid_file = 
 EXPECTED: dict[str, Failure] = {
     **{f"test_templates.py::test_template_case[{name}]": Failure("mode 0640, not 0644", CLOSED) for name in CLOSED_CASES},
     **{f"test_templates.py::test_template_case[{name}]": Failure("exit code 1, not 0", MISSING_KEY) for name in MISSING_KEY_CASES},
+    "test_templates.py::test_template_case[file-mode-equal-content]": Failure("mode 0600, not 0640", "take access away at once"),
     **{f"test_file_acls.py::{name}": Failure("{PosixPath(", CLOSED) for name in CLOSED_ACLS},
     "test_manual.py::test_readme_previews_a_switch_on_an_existing_vault": Failure("-check=live", CLOSED),
     "test_missing_keys.py::test_typo_is_named_until_the_template_is_corrected": Failure("for the output null", MISSING_KEY),
