@@ -207,8 +207,7 @@ static void answer(struct waiting *w)
 
         if (!rule) {
                 log_warn("credential %s: denied to %s: no credential block matches, so the unit will fail to start; "
-                         "add a "
-                         "block, or remove the unit's LoadCredential=",
+                         "add a block, or remove the unit's LoadCredential=",
                          w->id, w->unit);
                 socket_audit_count_denied(w->all->audit);
                 w->is_refused = true;
