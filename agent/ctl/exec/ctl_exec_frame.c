@@ -166,6 +166,7 @@ void exec_dialog_follow(struct exec_dialog *d, int from, const char *bytes, size
         struct exec_frame *f = &d->frames[from];
 
         d->has_begun = true;
+        d->has_responded = d->has_responded || from == EXEC_PROGRAM;
         search_opening(d, from, bytes, len);
         for (size_t at = 0; at < len && !d->is_pinned;) {
                 size_t skipped = f->skip < len - at ? (size_t)f->skip : len - at;
@@ -188,6 +189,17 @@ bool exec_dialog_will_end(const struct exec_dialog *d)
         if (d->is_pinned)
                 return exec_pinned_will_end(&d->pinned);
         return d->awaits_response || (response->state == FRAME_START && response->skip > 0);
+}
+
+/*
+ * A server may time out on an incomplete request. Without the framing, only the first request is known to be one, but a client
+ * whose later request is dropped must open a new connection.
+ */
+bool exec_dialog_is_unanswered(const struct exec_dialog *d)
+{
+        if (d->is_pinned)
+                return d->is_http && !d->has_responded;
+        return d->awaits_response && is_between(&d->frames[EXEC_CLIENT]);
 }
 
 bool exec_dialog_is_idle(const struct exec_dialog *d)

@@ -27,7 +27,7 @@ enum exec_outcome {
         EXEC_ALL_CLEAR, /* The alarm has ended. */
 };
 
-/* The process has responded with 5xx. random: uniform in [0, 1). */
+/* The process has responded with 5xx, or dropped a request. random: uniform in [0, 1). */
 void exec_recovery_on_error(struct exec_recovery *r, uint64_t now_usec, double random);
 uint64_t exec_recovery_check_usec(const struct exec_recovery *r, bool is_outdated); /* USEC_NEVER: no check is needed. */
 /* When to call exec_recovery_on_slow_check() for a check that began at start_usec and is still running. */

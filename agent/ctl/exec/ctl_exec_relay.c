@@ -54,7 +54,8 @@ struct link {
         } state;
         int fds[2];
         struct side sides[2];
-        bool has_ended[2]; /* Nothing more is read from that side. */
+        bool has_ended[2];    /* Nothing more is read from that side. */
+        bool has_client_left; /* It has closed its end, so the program need not respond. */
         struct exec_dialog dialog;
         size_t port; /* the index of its -relay */
         unsigned process;
@@ -70,7 +71,7 @@ struct exec_relay {
         uint64_t redial_usec[EXEC_RELAYS_MAX];
         const struct exec_ports *target; /* NULL: new connections wait in the kernel's queue. */
         bool is_holding;                 /* They also wait although there is a target. */
-        bool has_seen_error;             /* The target has responded with 5xx. */
+        bool has_seen_error;             /* The target has responded with 5xx, or dropped a request. */
         bool is_out_of_sockets;
         uint64_t run_usec, sweep_usec, warn_usec;
         uint64_t wind_down_usec; /* when that began; 0: it has not */
@@ -227,6 +228,15 @@ static ssize_t pass_on(const struct exec_relay *r, const struct link *l, int fro
         return send(l->fds[!from], bytes, len, MSG_NOSIGNAL);
 }
 
+/* Some servers, such as Go's after a panic, close or reset the connection instead of responding with 5xx. */
+static void on_end_of_stream(struct exec_relay *r, struct link *l, int from)
+{
+        if (from == CLIENT)
+                l->has_client_left = true;
+        else if (leads_to_target(r, l) && !l->has_client_left && exec_dialog_is_unanswered(&l->dialog))
+                r->has_seen_error = true;
+}
+
 /* Bytes leave the source only after the destination has taken them, so a connection needs no buffer. Return: false: it has failed. */
 static bool pump(struct exec_relay *r, struct link *l, int from)
 {
@@ -239,6 +249,8 @@ static bool pump(struct exec_relay *r, struct link *l, int from)
                 if (turn == TURNS)
                         return watch(r, l, from, EPOLL_CTL_MOD) == 0; /* That reports the rest again. */
                 len = recv(l->fds[from], chunk, sizeof(chunk), MSG_PEEK);
+                if (len == 0 || (len < 0 && errno != EAGAIN))
+                        on_end_of_stream(r, l, from);
                 if (len < 0) {
                         s->is_readable = false;
                         return errno == EAGAIN;

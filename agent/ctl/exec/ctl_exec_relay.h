@@ -37,7 +37,7 @@ uint64_t exec_relay_due_usec(const struct exec_relay *r);
 bool exec_relay_is_busy(const struct exec_relay *r, const struct exec_ports *of); /* of NULL: of any process */
 bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of); /* plain HTTP/1 that was not upgraded */
 bool exec_relay_has_request(const struct exec_relay *r, const struct exec_ports *of); /* see exec_dialog_will_end() */
-bool exec_relay_take_error(struct exec_relay *r); /* Whether the target has responded with 5xx since the last call. */
+bool exec_relay_take_error(struct exec_relay *r); /* Whether the target has sent a 5xx or dropped a request since the last call. */
 void exec_relay_hold(struct exec_relay *r, bool is_holding); /* New requests wait. A switch also ends that. */
 /* Lets the open connections end, within a time limit. Close the listening sockets first. */
 void exec_relay_wind_down(struct exec_relay *r);
@@ -60,6 +60,7 @@ struct exec_frame { /* One direction. It starts as zeros. */
 struct exec_dialog {
         struct exec_frame frames[2];
         bool has_begun, awaits_response, is_head;
+        bool has_responded; /* The program has sent at least one byte. */
         bool is_http;       /* The client has named HTTP/1 before the program's first byte. */
         uint16_t searched, matched; /* How many bytes were searched for that name, and how much of it they end with. */
         bool may_omit_body; /* The request has an Expect field. */
@@ -70,6 +71,7 @@ struct exec_dialog {
 
 void exec_dialog_follow(struct exec_dialog *d, int from, const char *bytes, size_t len); /* once for each relayed byte */
 bool exec_dialog_is_idle(const struct exec_dialog *d); /* Every request has been answered in full. */
+bool exec_dialog_is_unanswered(const struct exec_dialog *d); /* The program has a whole request, but has not responded. */
 bool exec_dialog_will_end(const struct exec_dialog *d); /* A response has not begun, or has a declared length. */
 /* Return: the length of the status line, if these next bytes of the program begin a final response that we can follow; else 0. */
 size_t exec_dialog_status_len(const struct exec_dialog *d, const char *bytes, size_t len);

@@ -3,6 +3,7 @@
 Its argument is the database's socket, and it has no handler for SIGTERM. /bug always fails, /slow waits for the file `finish`, and
 /activation responds with $LISTEN_FDS. While the file `maintenance` exists, every request fails; while `stuck` exists, /health waits.
 If `migrates` exists, the server also logs in before it listens, and exits if that fails. With `retries`, it tries again instead.
+While `abort` exists, a failure closes the connection without a response.
 """
 
 import http.server
@@ -38,6 +39,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if path == "/health":  # A check counts only now, when a test can no longer change its result.
             with open("checks", "a") as checks:
                 print(os.getpid(), file=checks)
+        if not works and Path("abort").exists():
+            self.close_connection = True
+            return
         body = os.environ.get("LISTEN_FDS" if path == "/activation" else "USERNAME", "") if works else "failed"
         self.send_response(200 if works else 500)
         self.send_header("Content-Length", str(len(body)))

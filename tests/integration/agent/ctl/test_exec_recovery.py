@@ -94,6 +94,17 @@ def test_failure_of_a_program_without_a_relay_reveals_a_revocation(service, opti
     assert stand.mints() == 2
 
 
+def test_server_that_drops_its_connections_recovers_from_a_revocation(service):
+    old = service.settle(*OVERLAP)
+    (service.dir / "abort").touch()
+    service.revoke()
+    with pytest.raises(ConnectionError):
+        service.get()
+    wait_until("a new process", lambda: len(service.starts()) == 2)
+    wait_until("its checks", lambda: service.checks(1) == FIRST_CHECKS)
+    assert service.get() not in (old, FAILED)
+
+
 @pytest.mark.ci("a request waits for the successor for at most 10 s")
 def test_requests_wait_for_the_successor_after_revoke_and_rotate(service):
     old = service.settle(*OVERLAP)

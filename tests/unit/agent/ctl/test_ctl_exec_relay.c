@@ -470,6 +470,71 @@ static void connection_that_cannot_move_is_classified_and_gets_its_end(void **st
         (void)state;
 }
 
+#define GET "GET / HTTP/1.1\r\n\r\n"
+#define OK  "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
+
+static void only_a_dropped_request_of_the_target_is_an_error(void **state)
+{
+        enum before { NOTHING, CLIENT_LEAVES, SWITCH };
+        static const struct {
+                const char *messages[3]; /* The client and the program take turns. */
+                enum before before;
+                bool is_error;
+        } cases[] = {
+                {{GET}, NOTHING, true},
+                {{GET, OK, GET}, NOTHING, true},
+                {{"GET / HTTP/1.0\r\n\r\n"}, NOTHING, true},
+                {{"GET / HTTP/1.1\r\nConnection: close\r\n\r\n"}, NOTHING, true},
+                {{"PUT / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n", "HTTP/1.1 100 \r\n\r\n", "a"},
+                 NOTHING,
+                 true},
+                {{GET}, CLIENT_LEAVES, false},
+                {{GET}, SWITCH, false},
+                {{""}, NOTHING, false},
+                {{GET, OK}, NOTHING, false},
+                {{"GET / HTTP/1.0\r\n\r\n", OK}, NOTHING, false},
+                {{GET, "HTTP/1.1 200 OK\r\n\r\ndata: 1\n\n"}, NOTHING, false},
+                {{"GET / HTTP/1.1\r\nHost: a\r\n"}, NOTHING, false},
+                {{"PUT / HTTP/1.1\r\nContent-Length: 2\r\n\r\na"}, NOTHING, false},
+                {{"PUT / HTTP/1.0\r\nContent-Length: 2\r\n\r\n", "HTTP/1.1 413 \r\n\r\n", "a"}, NOTHING, false},
+                {{GET, "HTTP/1.1 101 Switching Protocols\r\n\r\n", "ping"}, NOTHING, false},
+                {{"\x16\x03\x01\x08http/1.1"}, NOTHING, false},
+        };
+
+        for (size_t i = 0; i < 2 * array_len(cases); i++) {
+                const struct linger reset = {.l_onoff = (int)(i % 2)};
+                const char *const *messages = cases[i / 2].messages;
+                int fds[2];
+
+                open_scene(1);
+                fds[0] = s.clients[0].fd;
+                fds[1] = accept_first_client();
+                for (size_t m = 0; m < array_len(cases[0].messages) && messages[m]; m++)
+                        transfer(fds[m % 2], fds[!(m % 2)], messages[m]);
+                if (cases[i / 2].before == CLIENT_LEAVES) {
+                        assert_int_equal(shutdown(fds[0], SHUT_WR), 0);
+                        receive_to_the_end(fds[1], "");
+                }
+                for (size_t c = 1; c < CLIENTS; c++) { /* Only the first connection may keep the relay busy. */
+                        assert_int_equal(setsockopt(s.clients[c].fd, SOL_SOCKET, SO_LINGER,
+                                                    &(struct linger){.l_onoff = 1}, sizeof(reset)),
+                                         0);
+                        close(s.clients[c].fd);
+                        s.clients[c].fd = -1;
+                }
+                if (cases[i / 2].before == SWITCH)
+                        switch_to(NULL);
+                assert_int_equal(setsockopt(fds[1], SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
+                close(fds[1]);
+                for (uint64_t end = give_up_time(); exec_relay_is_busy(s.relay, NULL); turn())
+                        assert_false(has_given_up(end));
+                if (exec_relay_take_error(s.relay) != cases[i / 2].is_error)
+                        fail_msg("case %zu, reset %d", i / 2, reset.l_onoff);
+                close_scene();
+        }
+        (void)state;
+}
+
 static bool can_bind(struct sockaddr_in address, in_addr_t host, int reuses)
 {
         int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), result;
@@ -547,6 +612,7 @@ int main(void)
                 cmocka_unit_test(bytes_arrive_unchanged_once_and_at_one_process),
                 cmocka_unit_test(each_direction_ends_by_itself),
                 cmocka_unit_test(connection_that_cannot_move_is_classified_and_gets_its_end),
+                cmocka_unit_test(only_a_dropped_request_of_the_target_is_an_error),
                 cmocka_unit_test(private_port_is_reserved_on_every_address),
                 cmocka_unit_test(refused_connection_is_reset),
                 cmocka_unit_test(clients_wait_while_descriptors_are_lacking),
