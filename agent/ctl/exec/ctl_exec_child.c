@@ -137,6 +137,13 @@ static int spawn(const struct launch *l, pid_t *ret_pid)
         return err;
 }
 
+static int spawn_program(const void *arg, pid_t *ret_pid)
+{
+        const struct launch *l = arg;
+
+        return l->sockets->inherited || l->sockets->len ? spawn_with_sockets(*l, ret_pid) : spawn(l, ret_pid);
+}
+
 /*
  * posix_spawn() shares our memory until exec(), so that no copy of it with the secrets in it is made. On a terminal the child stays
  * in our process group, for the terminal's keys reach the group that stands in its foreground. Elsewhere it gets one of its own: who
@@ -168,7 +175,10 @@ int exec_child_start(const struct exec_options *o, const struct exec_sockets *so
         /* A zombie counts as a member of its group, and process 1 of a container may never reap it. */
         if (ret->stops_group)
                 (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL);
-        err = sockets->inherited || sockets->len ? spawn_with_sockets(l, &pid) : spawn(&l, &pid);
+        if (o->on_change == EXEC_RESTART && !o->spares_group && exec_reaper_is_possible())
+                err = exec_reaper_start(spawn_program, &l, &ret->reaper, &pid);
+        else
+                err = spawn_program(&l, &pid);
         if (err == 0)
                 ret->pid = pid;
         return -err;
@@ -196,34 +206,69 @@ static bool was_stopped_by_signal(const struct exec_child *c, int status)
                (WIFSIGNALED(status) && sigismember(&c->forwarded, WTERMSIG(status)));
 }
 
+static void await_leftovers(struct exec_child *c, const struct exec_options *o)
+{
+        c->leftovers = LEFTOVERS_TERMINATED;
+        c->deadline_usec = clock_boottime_usec() + o->kill_after_usec;
+}
+
 /* The group is signalled only now, so that a master process can drain its workers first. */
 void exec_child_exited(struct exec_child *c, const struct exec_options *o, int status, bool was_stopped)
 {
         if (c->stops_group && (was_stopped || was_stopped_by_signal(c, status))) {
                 kill(-c->pid, SIGTERM);
-                c->leftovers = LEFTOVERS_TERMINATED;
                 c->group = c->pid;
-                c->deadline_usec = clock_boottime_usec() + o->kill_after_usec;
+                await_leftovers(c, o);
         }
         c->code = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
         c->pid = 0;
 }
 
+/* When we exit instead, the kernel ends the container's processes. */
+void exec_child_retired(struct exec_child *c, const struct exec_options *o, int status)
+{
+        exec_child_exited(c, o, status, true);
+        if (!c->reaper.pid)
+                return;
+        exec_reaper_report(&c->reaper, c->group, o->command[0]);
+        exec_reaper_signal(&c->reaper, c->group, SIGTERM);
+        c->stops_daemons = true;
+        await_leftovers(c, o);
+}
+
+/* An empty group is forgotten, because its number may be reused while a daemon is still waited for. */
+static bool has_leftovers(struct exec_child *c)
+{
+        if (c->group && kill(-c->group, 0) < 0 && errno == ESRCH)
+                c->group = 0;
+        return c->group || (c->stops_daemons && exec_reaper_is_busy(&c->reaper));
+}
+
 void exec_child_check_group(struct exec_child *c, const struct exec_options *o, uint64_t work_usec, uint64_t now)
 {
-        if (c->leftovers != LEFTOVERS_NONE && (kill(-c->group, 0) == 0 || errno != ESRCH)) {
-                if (now < c->deadline_usec || (c->leftovers == LEFTOVERS_TERMINATED && now < work_usec))
+        if (c->leftovers == LEFTOVERS_NONE || !has_leftovers(c)) {
+                c->leftovers = LEFTOVERS_NONE;
+                return;
+        }
+        if (c->leftovers == LEFTOVERS_TERMINATED) {
+                if (now < c->deadline_usec || now < work_usec)
                         return;
-                if (c->leftovers == LEFTOVERS_TERMINATED) {
-                        ctl_note("processes that %s started did not exit in time; killing them", o->command[0]);
+                ctl_note("processes that %s started did not exit in time; killing them", o->command[0]);
+                if (c->group)
                         kill(-c->group, SIGKILL);
-                        c->leftovers = LEFTOVERS_KILLED;
-                        c->deadline_usec = now + KILLED_USEC;
-                        return;
-                }
+                c->leftovers = LEFTOVERS_KILLED;
+                c->deadline_usec = now + KILLED_USEC;
+        }
+        /* This is repeated, because a daemon may fork between the search and the signal. */
+        if (c->stops_daemons)
+                exec_reaper_signal(&c->reaper, c->group, SIGKILL);
+        if (now < c->deadline_usec)
+                return;
+        if (c->group)
                 ctl_note("process group %d of %s cannot be killed; no longer waiting for it", (int)c->group,
                          o->command[0]);
-        }
+        else
+                ctl_note("a daemon of %s cannot be killed; no longer waiting for it", o->command[0]);
         c->leftovers = LEFTOVERS_NONE;
 }
 
