@@ -163,9 +163,8 @@ void exec_reaper_report(const struct exec_reaper *r, pid_t group, const char *pr
                 if (!is_child(r, pid, &st) || st.has_exited || (group && getpgid(pid) == group))
                         continue;
                 if (is_forbidden(pid))
-                        ctl_note("cannot stop %s (process %d), which %s has left running as another user; if it uses "
-                                 "the "
-                                 "secrets, restart the container",
+                        ctl_note("cannot stop %s (process %d), which %s has left running as another user; "
+                                 "if it uses the secrets, restart the container",
                                  st.name, (int)pid, program);
                 else
                         ctl_note("stopping %s (process %d), which %s has left running", st.name, (int)pid, program);
