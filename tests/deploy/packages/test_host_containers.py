@@ -15,7 +15,7 @@ from reader_box import TUTORIAL_EXPORT, follow_getting_started, image, paste, re
 # ruff: noqa: F811
 
 CONFIG = "/etc/leasekeeper/agent.hcl"
-FILE = "/run/leasekeeper-files/hello.json"
+FILE = "/run/app-files/hello.json"
 SECTION = section_of("docs/CONTAINERS.md", "Your own containers")
 LISTENER, SETUP, DOCKER_RUN = blocks_in(SECTION)
 
@@ -77,7 +77,7 @@ def test_container_gets_its_secret_but_not_the_token(own_box, debs, image, paste
         assert ("Hello from Vault" in root.sh(f"{impersonate} leasekeeper get hello message")) == is_served
 
     box.sh(f"cat >>{CONFIG}", f'secret "file" {{\n  path = "kv/notes/hello"\n  file "{FILE}" {{ group = "myapp" }}\n}}\n')
-    box.sh("sed -i 's/^RuntimeDirectory=.*/& leasekeeper-files/' /etc/systemd/system/leasekeeperd.service.d/containers.conf")
+    box.sh("sed -i 's/^RuntimeDirectory=.*/& app-files/' /etc/systemd/system/leasekeeperd.service.d/containers.conf")
 
     # After a boot, either the agent's unit or Docker is the first to create the directory.
     reboot(box)

@@ -112,8 +112,6 @@ def test_switch_and_way_back(own_box, debs, sandbox, unit):
         assert differs.returncode == 3 and "other users lose access" in differs.stdout
         box.sh(f"""sed -i '/destination/a perms = "0600"' {host.config} && chmod 0600 /run/app/db.env""")
     assert "/run/app/db.env" in host.paste(host.check)
-    if sandbox == OWN_DIRECTORY:
-        box.sh(f"""echo 'state_dir = "/run/leasekeeper-vault-agent/state"' >>{host.config}""")
     host.paste(host.write_drop_in)
     host.expect_no_change_from(host.write_drop_in)  # A new shell lacks the variables.
     if host.has_approle:

@@ -87,6 +87,22 @@ def host(scratch, pair):
 
 
 @pytest.mark.root
+def test_state_stays_out_of_an_applications_runtime_directory_unless_it_is_there_already(host):
+    def state_directories():
+        return [path.parents[1].name for path in host.root.glob("run/*/state*/tokens.json")]
+
+    for name in "app", "leasekeeper-unit":
+        (host.root / "run" / name).mkdir()
+    agent, both = host.agent(isolated=True), {"RUNTIME_DIRECTORY": "/run/app:/run/leasekeeper-unit"}
+    agent.start({"RUNTIME_DIRECTORY": "/run/app"}).stop()
+    agent.start(both).stop()
+    assert state_directories() == ["app"]
+    shutil.rmtree(next(host.root.glob("run/app/state*")))
+    agent.start(both).stop()
+    assert state_directories() == ["leasekeeper-unit"]
+
+
+@pytest.mark.root
 def test_one_agent_is_found_and_several_are_listed(host):
     assert "no operators' socket was found either. " in host.find("status").stderr
     assert "was found either; run this as root" in host.find("status", user=host.scratch.ids.app).stderr

@@ -48,6 +48,20 @@ static void the_service_managers_folder_goes_first(void **state)
         assert_true(is_default(getuid(), "lk", CONFIG_SYNTAX, "/run/leasekeeper/state"));
 }
 
+/* systemd sorts the list, and the other directories are for applications and containers. */
+static void our_runtime_directory_is_preferred(void **state)
+{
+        static const char *const cases[][2] = {
+                {"/run/app:/run/leasekeeper:/run/leasekeeper-containers", "/run/leasekeeper/state"},
+                {"/run/leasekeeper-containers:/run/leasekeeper.d/staging", "/run/leasekeeper.d/staging/state"},
+                {"/run/app:/run/leasekeeper-vault-agent:/run/web", "/run/leasekeeper-vault-agent/state"},
+        };
+
+        (void)state;
+        for (size_t i = 0; i < array_len(cases); i++)
+                assert_true(is_default(getuid(), cases[i][0], CONFIG_SYNTAX, cases[i][1]));
+}
+
 /* A file of Vault Agent's names no folder, and whoever tries it out is not root. */
 static void who_cannot_write_to_run_has_a_folder_too(void **state)
 {
@@ -65,6 +79,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(the_service_managers_folder_goes_first),
+                cmocka_unit_test(our_runtime_directory_is_preferred),
                 cmocka_unit_test(who_cannot_write_to_run_has_a_folder_too),
         };
 
