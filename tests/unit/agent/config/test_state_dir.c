@@ -55,6 +55,9 @@ static void our_runtime_directory_is_preferred(void **state)
                 {"/run/app:/run/leasekeeper:/run/leasekeeper-containers", "/run/leasekeeper/state"},
                 {"/run/leasekeeper-containers:/run/leasekeeper.d/staging", "/run/leasekeeper.d/staging/state"},
                 {"/run/app:/run/leasekeeper-vault-agent:/run/web", "/run/leasekeeper-vault-agent/state"},
+                {"/run/agent:/run/leasekeeper-files", "/run/agent/state"},
+                {"/run/leasekeeper-containers:/run/vault", "/run/vault/state"},
+                {"/run/leasekeeper-files:/run/leasekeeper-vault-agent", "/run/leasekeeper-vault-agent/state"},
         };
 
         (void)state;
