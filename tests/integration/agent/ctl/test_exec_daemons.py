@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from daemons import bin_dir
+from oracle import no_sanitizer
 from servers import wait_until
 from test_exec_relay import OVERLAP, SERVER, Service
 
@@ -120,6 +121,7 @@ def test_daemon_that_may_not_be_signalled_is_named_and_not_waited_for(container)
     assert "cannot stop sleep" in container.process.log_text()
 
 
+@no_sanitizer("its wrapper of vfork() keeps only one return address, and the reaper's call is nested")
 def test_program_inherits_its_listening_socket(container):
     script = 'test "$LISTEN_PID" = $$ && test -S /proc/$$/fd/3 && exit 7'
     client = [os.path.abspath(f"{bin_dir()}/leasekeeper"), "-socket", container.stand.agent.socket]

@@ -264,12 +264,21 @@ def test_path_that_is_also_a_name_spares_writes_and_pinned_versions(host):
         assert len(agent.ask("GET", f"/agent/v1/explain/{path.replace('/', '%2F')}").json()["secrets"]) == count
 
 
-@pytest.mark.parametrize("call", ['secret "KV/denied?version=1"', 'secrets "KV/dir"', 'secrets "KV"', 'secret "KV/new" "key=x"'])
+@pytest.mark.parametrize("call", ['secret "KV/denied?version=1"', 'secrets "KV/dir"', 'secrets "KV"'])
 def test_403_names_the_rule_that_fixes_it(host, call):
     host.write("denied", "x")
     agent = host.agent(template("out", f"{{{{ with {call.replace('KV', host.kv)} }}}}{{{{ end }}}}done")).start(ready=False)
     agent.wait_log("(403)")
     host.permit(re.search(r"policy needs (path .*? })", agent.log())[1])
+    assert agent.wait_file("out") == ["done"]
+
+
+def test_403_does_not_suggest_a_write_to_kv(host):
+    """The call may be a misspelt read, which such a rule would turn into an overwrite."""
+    agent = host.agent(template("out", f'{{{{ with secret "{host.kv}/new" "key=x" }}}}{{{{ end }}}}done')).start(ready=False)
+    agent.wait_log("write its rule by hand")
+    assert "(403)" in agent.log() and "policy needs" not in agent.log()
+    host.permit(f'path "{host.kv}/data/new" {{ capabilities = ["create", "update"] }}')
     assert agent.wait_file("out") == ["done"]
 
 

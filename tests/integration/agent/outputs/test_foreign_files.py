@@ -62,7 +62,7 @@ def test_output_does_not_replace_a_special_file(agent, output, make):
     assert check.returncode == 1 and f"{path} cannot be used: it is a socket" in check.stdout
     agent.launch().wait_log(REFUSAL)
     assert path.lstat().st_ino == before
-    wait_until("degraded health", lambda: agent.status()["health"]["status"] != "ok")
+    wait_until("degraded health", lambda: agent.health() and agent.status()["health"]["status"] != "ok")
     path.unlink()
     wait_until("the output", path.is_file)
 
