@@ -20,7 +20,7 @@ struct file_text text_encoding_read(const char *bytes, size_t len)
         for (size_t i = 0, size; i < text.len; i += size) {
                 char c = text.start[i];
 
-                size = utf8_one(text.start + i, text.len - i);
+                size = (unsigned char)c < 0x80 ? 1 : utf8_one(text.start + i, text.len - i);
                 if (size == 0 || c == '\0') {
                         text.error_line = line;
                         (void)snprintf(text.error, sizeof(text.error),
