@@ -53,7 +53,7 @@ def test_ca_path_needs_no_hash_links_and_is_read_again(scene):
     directory = ca_directory(scene, {"company.crt": other_ca_text(scene), "README": "Not a certificate."})
     trust(scene, f'ca_path = "{directory}"')
     scene.start(secret("db"), ready=False)
-    scene.wait_log("SSL certificate problem")
+    scene.wait_log("unable to get local issuer certificate")
     assert scene.count() == 0
     (directory / "company.crt").write_text(ca_text(scene))
     scene.agent.wait_ready()
@@ -93,7 +93,7 @@ def test_configured_ca_outranks_ssl_cert_file(scene):
     Path(scene.agent.ca_file).write_text(other_ca_text(scene))
     env = {"SSL_CERT_FILE": str(directory / "ca.pem"), "SSL_CERT_DIR": str(directory)}
     scene.start(secret("db"), ready=False, env=env)
-    scene.wait_log("SSL certificate problem")
+    scene.wait_log("unable to get local issuer certificate")
     assert scene.count() == 0
     scene.agent.write_ca(scene.vault.ca_cert)
     scene.agent.wait_ready()
