@@ -52,6 +52,7 @@ class Pool:
 
     def __init__(self, scenario: "Scenario") -> None:
         self.scenario, self.name = scenario, f"pool{os.getpid()}-{next(_numbers)}"  # also its consumer ID
+        self.history: list[str] = []  # The result or the error of each call of user().
 
     def __call__(self, verb: str, *fields: object) -> str:
         try:
@@ -61,7 +62,12 @@ class Pool:
             raise
 
     def user(self) -> str:
-        return self("query", self.scenario.select_user)
+        try:
+            self.history.append(self("query", self.scenario.select_user))
+        except DriverError as error:
+            self.history.append(f"error: {error}")
+            raise
+        return self.history[-1]
 
     def begin(self, transaction: str) -> str:
         """Open a transaction that has written a row, and return its user."""

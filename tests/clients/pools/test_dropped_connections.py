@@ -4,8 +4,8 @@ import time
 
 from driver import only
 from scenario import Firewall, database_relay, wait_until
-from test_locks import can_hold_locks, wait_for_the_switch
-from test_unseen_locks import LOSS, assert_lock_survives_until_released, create_routine
+from test_locks import LOSS, can_hold_locks, wait_for_the_switch
+from test_unseen_locks import assert_lock_survives_until_released, create_routine
 
 NO_RESPONSE = "did not respond"
 

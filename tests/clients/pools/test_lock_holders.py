@@ -6,7 +6,7 @@ import pytest
 
 from driver import DriverError, only
 from scenario import wait_until
-from test_locks import can_hold_locks, is_held, rotate_and_assert_the_lock_survives, take
+from test_locks import LOSS, assert_loss_precedes_the_switch, can_hold_locks, is_held, rotate_and_assert_the_lock_survives, take
 
 
 @only(lambda driver, server: can_hold_locks(driver))
@@ -20,11 +20,11 @@ def test_lock_survives_a_failed_statement_but_not_the_drop_of_its_user(scenario)
     assert pool.user() == old and is_held(scenario)
 
     scenario.sql(f"DROP USER {old}")  # The session stays open, and the lease stays valid.
-    with contextlib.suppress(DriverError):
+    with contextlib.suppress(DriverError):  # The pool notices the drop when the connection returns.
         pool.user()
-    assert old not in [pool.user() for _ in range(3)]
+    assert_loss_precedes_the_switch(scenario, pool, old)
     wait_until("the lock to be released", lambda: not is_held(scenario))
-    assert scenario.driver_log().count("the advisory lock is lost") == 1
+    assert scenario.driver_log().count(LOSS) == 1
     scenario.wait_until_retired()
 
 

@@ -5,7 +5,8 @@ import contextlib
 import pytest
 
 from driver import DriverError, only
-from scenario import wait_until
+
+LOSS = "the advisory lock is lost"
 
 
 def can_hold_locks(driver):
@@ -35,6 +36,16 @@ def rotate_and_assert_the_lock_survives(scenario, pool, old):
     wait_for_the_switch(scenario)
     assert [pool.user() for _ in range(3)] == [old] * 3
     assert is_held(scenario)
+
+
+def assert_loss_precedes_the_switch(scenario, pool, old):
+    """Exactly one query reports the loss, and none has succeeded on a new connection before it."""
+    with contextlib.suppress(DriverError):
+        pool.user()
+    assert old not in [pool.user() for _ in range(3)]
+    (position,) = [index for index, result in enumerate(pool.history) if LOSS in result]
+    assert {result for result in pool.history[:position] if not result.startswith("error: ")} <= {old}
+    assert LOSS in scenario.driver_log()
 
 
 def wait_for_the_switch(scenario):
@@ -146,8 +157,5 @@ def test_lock_is_given_up_with_an_error_when_its_version_cannot_be_kept(scenario
         scenario.restart_agent()  # The agent then looks up the lease, and the pool repeats its request at once.
 
     scenario.wait_for_release("the lock to be released", lambda: not is_held(scenario))
-    with contextlib.suppress(DriverError):  # A pool that knows the lock's holder gives it one error.
-        pool.user()
-    assert old not in [pool.user() for _ in range(3)]
-    wait_until("the error in the log", lambda: "the advisory lock is lost" in scenario.driver_log())
+    assert_loss_precedes_the_switch(scenario, pool, old)
     scenario.wait_until_retired()

@@ -1,13 +1,10 @@
 """Pool rule 9 also covers a lock that is taken on the driver's own cursor, or in a stored routine."""
 
-import contextlib
-
-from driver import DriverError, only
+from driver import only
 from scenario import wait_until
-from test_locks import (can_hold_locks, is_held, on_mysql, on_postgresql, release, rotate_and_assert_the_lock_survives, take,
-                        wait_for_the_switch)
+from test_locks import (LOSS, assert_loss_precedes_the_switch, can_hold_locks, is_held, on_mysql, on_postgresql, release,
+                        rotate_and_assert_the_lock_survives, take, wait_for_the_switch)
 
-LOSS = "the advisory lock is lost"
 in_python = only(lambda driver, server: can_hold_locks(driver) and driver.name.startswith(("sqlalchemy", "psycopg", "django")))
 
 
@@ -69,7 +66,7 @@ def test_pool_without_locks_rotates_if_it_may_not_ask_for_them(scenario):
 
 
 @on_mysql
-def test_loss_of_the_lock_of_a_stored_routine_is_reported(scenario):
+def test_loss_of_the_lock_of_a_stored_routine_fails_the_next_use(scenario):
     """MySQL can count a session's locks only by releasing them."""
     statement = create_routine(scenario)
     pool = scenario.start_agent().open(size=1)
@@ -77,10 +74,33 @@ def test_loss_of_the_lock_of_a_stored_routine_is_reported(scenario):
     assert pool("query", statement) == "1"
     scenario.publish()
     scenario.wait_until_retired()
-    with contextlib.suppress(DriverError):  # A pool that knows the lock's holder gives it one error.
-        pool.user()
-    assert pool.user() != old
+    assert_loss_precedes_the_switch(scenario, pool, old)
     assert scenario.driver_log().count(LOSS) == 1
+
+
+@on_mysql
+def test_released_lock_of_a_stored_routine_causes_no_error(scenario):
+    statement = create_routine(scenario)
+    pool = scenario.start_agent().open(size=1)
+    old = pool.user()
+    assert (pool("query", statement), pool("query", release(scenario))) == ("1", "1")
+    scenario.publish()
+    scenario.wait_until_retired()
+    assert pool.user() != old
+
+
+@only(lambda driver, server: can_hold_locks(driver) and driver.closes_idle and server == "mysql")
+def test_loss_of_a_lock_spares_the_transaction_of_another_caller(scenario):
+    statement = create_routine(scenario)
+    pool = scenario.start_agent().open(size=2)
+    old = pool.begin("other")
+    assert pool("query", statement) == "1"
+    scenario.publish()
+    wait_until("the loss", lambda: LOSS in scenario.driver_log())
+    assert pool("run", "other", "SELECT 1") == "1"
+    assert_loss_precedes_the_switch(scenario, pool, old)
+    pool("commit", "other")
+    scenario.wait_until_retired()
 
 
 @on_mysql

@@ -98,6 +98,7 @@ func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string,
 		}
 		return pool.prepareLogin(ctx, connConfig)
 	}
+	config.PrepareConn = failAfterLoss(rotator, config)
 	if pool.Pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		rotator.Close()
 		return nil, err
@@ -120,7 +121,7 @@ func (p *Pool) prepareLogin(ctx context.Context, config *pgx.ConnConfig) error {
 	if err != nil {
 		return err
 	}
-	c := &connection{session: session, prepared: map[string]string{}, pool: p.Pool, isIdle: true}
+	c := &connection{rotator: p.rotator, session: session, prepared: map[string]string{}, pool: p.Pool, isIdle: true}
 	config.Tracer = addTracer(config.Tracer, sessionTracer{c})
 	onPgError := config.OnPgError
 	config.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {

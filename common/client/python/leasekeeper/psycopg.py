@@ -62,9 +62,13 @@ class _Session(LockingSession):
 
     connection: weakref.ref[Any] | None = None
 
-    def __init__(self, pool: weakref.ref[Any], loop: asyncio.AbstractEventLoop | None) -> None:
+    def __init__(self, pool: weakref.ref[Any], loop: asyncio.AbstractEventLoop | None, losses: list[str | None]) -> None:
         super().__init__(is_postgresql=True)
-        self.pool, self.loop = pool, loop
+        self.pool, self.loop, self.losses = pool, loop, losses
+
+    def report_loss(self, what: str) -> None:
+        super().report_loss(what)
+        self.losses[:] = [self.loss]
 
 
 class PoolRotation(Rotation):
@@ -80,13 +84,14 @@ class PoolRotation(Rotation):
         return bool(getattr(self.owner(), "closed", False))
 
     def connection_class(self, pool: Any) -> Any:
-        """Return a subclass of the pool's connection class that logs in through this rotation, and wrap the pool's putconn()."""
+        """Return a subclass of the pool's connection class that logs in through this rotation. Wrap getconn() and putconn()."""
         if not hasattr(pool, "drain"):
             raise Error("leasekeeper needs psycopg_pool 3.3 or later; upgrade psycopg-pool")
         _check_private_members(pool)
         rotation, base, pool_ref = self, pool.connection_class, weakref.ref(pool)
         is_async = isinstance(pool, AsyncConnectionPool)
         cursor_class = functools.cache(functools.partial(_reporting_cursor, self))
+        losses: list[str | None] = []  # The error for the pool's next checkout, if there is one.
 
         async def sleep(seconds: float) -> None:
             if getattr(pool_ref(), "closed", True):
@@ -111,7 +116,7 @@ class PoolRotation(Rotation):
                     try_statement(open_connection(credentials))
 
             _check_no_credentials(conninfo, kwargs)
-            session = _Session(pool_ref, asyncio.get_running_loop() if is_async else None)
+            session = _Session(pool_ref, asyncio.get_running_loop() if is_async else None, losses)
             connection = await rotation.login(session, open_connection if is_async else awaitable(open_connection), test, sleep)
             connection.cursor_factory, connection._leasekeeper_session = cursor_class(connection.cursor_factory), session
             session.connection = weakref.ref(connection)
@@ -125,6 +130,15 @@ class PoolRotation(Rotation):
                 coroutine = login(super().connect, conninfo, kwargs)
                 return coroutine if is_async else run_blocking(coroutine)
 
+        # A lock can be lost while the caller waits for its connection, so these look only afterwards.
+        def getconn(*args: Any, **kwargs: Any) -> Any:
+            connection = plain_getconn(pool_ref(), *args, **kwargs)
+            return run_blocking(_raise_loss(pool_ref(), connection, losses)) if losses else connection
+
+        async def getconn_async(*args: Any, **kwargs: Any) -> Any:
+            connection = await plain_getconn(pool_ref(), *args, **kwargs)
+            return await _raise_loss(pool_ref(), connection, losses) if losses else connection
+
         def putconn(conn: Any) -> Any:
             session = getattr(conn, "_leasekeeper_session", None)
             if not session or not (session.retired or session.locks.may_be_held):
@@ -132,8 +146,9 @@ class PoolRotation(Rotation):
             coroutine = _return_connection(pool_ref(), conn, session)
             return coroutine if is_async else run_blocking(coroutine)
 
+        plain_getconn: Any = type(pool).getconn
         plain_putconn: Any = type(pool).putconn
-        pool.putconn = putconn
+        pool.getconn, pool.putconn = getconn_async if is_async else getconn, putconn
         return Connection
 
     def retire(self, sessions: list[Any]) -> None:
@@ -174,6 +189,16 @@ async def _fetch(connection: Any, query: str) -> Any:
         return await _result(cursor.fetchone())
     finally:
         await _result(connection.rollback())
+
+
+async def _raise_loss(pool: Any, connection: Any, losses: list[str | None]) -> Any:
+    """Fail a checkout, or return its connection if another thread has taken the error."""
+    try:
+        loss = losses.pop()
+    except IndexError:
+        return connection
+    await _result(pool.putconn(connection))
+    raise psycopg.OperationalError(loss)
 
 
 async def _return_connection(pool: Any, connection: Any, session: _Session) -> None:

@@ -3,6 +3,7 @@ package rotation
 import (
 	"context"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -170,7 +171,7 @@ func (l *Locks) KeepOpen(session *Session) bool {
 }
 
 // PrepareToClose reports whether the caller must now close the connection, which nobody else is using. It asks the server for
-// locks that no statement has shown, such as those of a stored routine, and logs the loss of a lock.
+// locks that no statement has shown, such as those of a stored routine, and reports the loss of a lock.
 // If isPostgreSQL is false, the server may be of either kind.
 func (l *Locks) PrepareToClose(session *Session, run QueryValue, isPostgreSQL bool) bool {
 	if !session.IsRetired() {
@@ -188,7 +189,7 @@ func (l *Locks) PrepareToClose(session *Session, run QueryValue, isPostgreSQL bo
 		// MySQL can count a session's locks only by releasing them.
 		if count, err := run(ctx, "SELECT CONCAT(RELEASE_ALL_LOCKS())"); err == nil {
 			if count != "0" {
-				l.logLoss(session)
+				l.reportLoss(session)
 			}
 			return true
 		}
@@ -207,19 +208,33 @@ func (l *Locks) PrepareToClose(session *Session, run QueryValue, isPostgreSQL bo
 		return false
 	}
 	if l.mayBeHeld() {
-		l.logLoss(session)
+		l.reportLoss(session)
 	}
 	return true
 }
 
-func (l *Locks) logLoss(session *Session) {
+// reportLoss logs the loss, and leaves it for TakeLoss.
+func (l *Locks) reportLoss(session *Session) {
 	message := "leasekeeper: closing a connection whose user is revoked or can no longer be kept; " +
 		"the advisory lock is lost, if the connection held one; release locks within the secret's keep_limit"
 	if !l.mayBeHeld() {
 		message = "leasekeeper: closing a connection on which the pool saw no GET_LOCK; the advisory lock is lost; " +
 			"keep a connection checked out while it holds a lock from a stored routine or from Unwrap"
 	}
+	loss := errors.New(message)
+	session.rotator.loss.Store(&loss)
 	session.rotator.stream.Log.Error(message, "version", session.version.id)
+}
+
+// TakeLoss returns the error with which a checkout must fail, if the pool has lost a lock since the last call.
+func (r *Rotator) TakeLoss() error {
+	if r.loss.Load() == nil { // Unlike Swap, this does not make the cores compete for a cache line.
+		return nil
+	}
+	if loss := r.loss.Swap(nil); loss != nil {
+		return *loss
+	}
+	return nil
 }
 
 // IsDue reports whether a check of the idle connection could show anything new.

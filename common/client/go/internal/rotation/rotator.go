@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"leasekeeper/internal/agent"
@@ -31,6 +32,8 @@ type Rotator struct {
 	test     Login
 	tested   chan struct{} // Closed when runTests has returned.
 	reported chan struct{} // Closed when runReports has returned.
+
+	loss atomic.Pointer[error] // The result of the next TakeLoss.
 
 	mu         sync.Mutex
 	state      state

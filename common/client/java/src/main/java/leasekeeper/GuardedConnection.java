@@ -29,6 +29,8 @@ final class GuardedConnection implements InvocationHandler {
     private final Connection connection;
     private final boolean isPostgresql;
     private final Locks locks;
+    private final AtomicReference<String> loss; // The error for the pool's next checkout. All its connections share this.
+    private boolean hasRun; // The connection's current user has created a statement.
     private PoolEntry retired; // Null until the connection should close.
     private boolean isEvicted;
     private Long nextCheck = System.nanoTime(); // Null if a check has succeeded since the connection was last used.
@@ -36,8 +38,9 @@ final class GuardedConnection implements InvocationHandler {
     private LockResult awaited; // Null unless the last statement that mentions a lock may turn out to have been refused.
     private boolean isUnkept;
 
-    GuardedConnection(Connection connection, boolean isPostgresql) {
+    GuardedConnection(Connection connection, boolean isPostgresql, AtomicReference<String> loss) {
         this.connection = connection;
+        this.loss = loss;
         this.isPostgresql = isPostgresql;
         locks = new Locks(isPostgresql);
     }
@@ -72,13 +75,28 @@ final class GuardedConnection implements InvocationHandler {
     public Object invoke(Object proxy, Method method, Object[] args) throws Throwable {
         if (method.getName().equals("clearWarnings")) {
             onPossibleReturn();
+        } else if (method.getName().equals("setNetworkTimeout")) { // HikariCP calls this after its own statements.
+            hasRun = false;
         }
-        Object result = forward(proxy, connection, method, args);
         if (!Statement.class.isAssignableFrom(method.getReturnType())) {
-            return result;
+            return forward(proxy, connection, method, args);
         }
+        throwLoss(method);
+        Object result = forward(proxy, connection, method, args);
         String prepared = sqlIn(args);
         return prepared == null || Locks.areMentionedIn(prepared) ? observe(method.getReturnType(), result, prepared) : result;
+    }
+
+    /** Fails only a checkout's first statement, because a later one may release another lock. HikariCP's own do not count. */
+    private void throwLoss(Method method) throws SQLException {
+        boolean isFirst = !hasRun;
+        hasRun = true;
+        if (isFirst && loss.get() != null && HikariSupport.isCalledFrom("pool.ProxyConnection", method.getName())) {
+            String message = loss.getAndSet(null);
+            if (message != null) {
+                throw new SQLException(message, "HY000");
+            }
+        }
     }
 
     private static String sqlIn(Object[] args) {
@@ -131,6 +149,7 @@ final class GuardedConnection implements InvocationHandler {
 
     /** HikariCP has no hook for a connection's return, but calls clearWarnings() then, after it has rolled back. */
     private void onPossibleReturn() {
+        hasRun = false;
         boolean isDue;
         synchronized (this) {
             nextCheck = System.nanoTime();
@@ -201,7 +220,7 @@ final class GuardedConnection implements InvocationHandler {
     }
 
     /**
-     * Asks the server for locks that no statement has shown, such as those of a stored routine, and logs the loss of a lock.
+     * Asks the server for locks that no statement has shown, such as those of a stored routine, and reports the loss of a lock.
      * A lock does not protect a connection whose user is gone or about to go: the revocation may leave the session open, and the
      * pool would then keep handing it out.
      */
@@ -217,13 +236,18 @@ final class GuardedConnection implements InvocationHandler {
         }
         boolean isLost = isPostgresql ? isKnown : hasLocks(Locks.MYSQL_RELEASE_ALL, isKnown);
         if (isLost && isKnown) {
-            LOG.error("closing a connection whose user is revoked or can no longer be kept; the advisory lock is lost, "
+            reportLoss("closing a connection whose user is revoked or can no longer be kept; the advisory lock is lost, "
                     + "if the connection held one; release locks within the secret's keep_limit");
         } else if (isLost) {
-            LOG.error("closing a connection on which the pool saw no GET_LOCK; the advisory lock is lost; "
+            reportLoss("closing a connection on which the pool saw no GET_LOCK; the advisory lock is lost; "
                     + "keep a connection checked out while it holds a lock from a stored routine or from unwrap()");
         }
         return true;
+    }
+
+    private void reportLoss(String message) {
+        loss.set(message);
+        LOG.error(message);
     }
 
     /** Most connections have no lock, so a failure of this query must not hold up the rotation. */
