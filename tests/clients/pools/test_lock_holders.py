@@ -6,7 +6,8 @@ import pytest
 
 from driver import DriverError, only
 from scenario import wait_until
-from test_locks import LOSS, assert_loss_precedes_the_switch, can_hold_locks, is_held, rotate_and_assert_the_lock_survives, take
+from test_locks import (LOSS, assert_loss_precedes_the_switch, can_hold_locks, is_held, release, rotate_and_assert_the_lock_survives,
+                        take)
 
 
 @only(lambda driver, server: can_hold_locks(driver))
@@ -41,3 +42,17 @@ def test_lock_with_a_computed_name_counts_only_if_a_row_reports_success(scenario
     assert loser("query", "SELECT RELEASE_LOCK(CONCAT(DATABASE(), '.other'))") == "1"
     rotate_and_assert_the_lock_survives(scenario, holder, old)
     wait_until("the pool without a lock to switch", lambda: loser.user() != old)
+
+
+@only(lambda driver, server: can_hold_locks(driver) and driver.closes_idle)
+def test_released_lock_is_not_raised_as_lost_after_its_session_has_ended(scenario):
+    pool = scenario.start_agent(in_secret="keep_limit = 0").open(size=1)
+    old = pool.user()
+    assert (pool("query", take(scenario)), pool("query", release(scenario))) == ("1", "1")
+    scenario.end_sessions(old)
+    scenario.publish()
+    scenario.wait_until_retired()
+    with contextlib.suppress(DriverError):  # psycopg_pool hands out an ended session, as it does with a fixed password.
+        pool.user()
+    assert pool.user() != old
+    assert not any(LOSS in result for result in pool.history)

@@ -19,13 +19,9 @@ const (
 	closeTimeout  = 2 * time.Second
 )
 
-// sweepKey marks the context of a sweep.
-type sweepKey struct{}
-
 // connection is what the library knows about one connection of the pool. It closes that connection once it is retired, idle and
 // without an advisory lock. The pool's Reset would also close a connection that holds a lock.
 type connection struct {
-	rotator  *rotation.Rotator
 	session  *rotation.Session
 	prepared map[string]string // The text of each named statement that may take a lock.
 
@@ -64,7 +60,7 @@ func (c *connection) poolToSweep() *pgxpool.Pool {
 func (c *connection) retire(closed <-chan struct{}) {
 	for {
 		if pool := c.poolToSweep(); pool != nil {
-			for _, idle := range pool.AcquireAllIdle(context.WithValue(context.Background(), sweepKey{}, true)) {
+			for _, idle := range pool.AcquireAllIdle(context.Background()) {
 				go idle.Release()
 			}
 		}
@@ -76,26 +72,10 @@ func (c *connection) retire(closed <-chan struct{}) {
 	}
 }
 
-// failAfterLoss returns a PrepareConn hook that fails one checkout after the loss of a lock, and otherwise calls the hook of config.
-func failAfterLoss(rotator *rotation.Rotator, config *pgxpool.Config) func(context.Context, *pgx.Conn) (bool, error) {
-	prepareConn := config.PrepareConn
-	beforeAcquire := config.BeforeAcquire //lint:ignore SA1019 pgxpool ignores this hook once PrepareConn is set.
-	return func(ctx context.Context, conn *pgx.Conn) (bool, error) {
-		// A pool that is made from this pool's Config inherits the hook.
-		if c := connectionOf(conn); c != nil && c.rotator == rotator && ctx.Value(sweepKey{}) == nil {
-			if err := rotator.TakeLoss(); err != nil {
-				return true, err
-			}
-		}
-		if prepareConn != nil {
-			return prepareConn(ctx, conn)
-		}
-		return beforeAcquire == nil || beforeAcquire(ctx, conn), nil
-	}
-}
-
 // poolTracer sees each checkout and release. The hook AfterRelease would make every release asynchronous.
-type poolTracer struct{}
+type poolTracer struct {
+	lossTracer
+}
 
 func (poolTracer) TraceAcquireEnd(_ context.Context, _ *pgxpool.Pool, data pgxpool.TraceAcquireEndData) {
 	c := connectionOf(data.Conn)
@@ -140,16 +120,6 @@ func (poolTracer) TraceRelease(pool *pgxpool.Pool, data pgxpool.TraceReleaseData
 		data.Conn.Close(ctx)
 	}
 }
-
-func (poolTracer) TraceAcquireStart(ctx context.Context, _ *pgxpool.Pool, _ pgxpool.TraceAcquireStartData) context.Context {
-	return ctx
-}
-
-func (poolTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
-	return ctx
-}
-
-func (poolTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
 func (t sessionTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
 	t.note(data.SQL)

@@ -76,8 +76,10 @@ func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string,
 	defer close(created)
 	// The pool takes its own tracer from this configuration. Its connections get the application's instead.
 	tracer := template.Tracer
-	if !isManaged(tracer) {
-		tracer = addTracer(tracer, poolTracer{})
+	if isManaged(tracer) {
+		tracer = addTracer(tracer, lossTracer{pool})
+	} else {
+		tracer = addTracer(tracer, poolTracer{lossTracer{pool}})
 	}
 	config.ConnConfig = template.Copy()
 	config.ConnConfig.Tracer = tracer
@@ -98,7 +100,6 @@ func NewWithConfig(ctx context.Context, client *leasekeeper.Client, name string,
 		}
 		return pool.prepareLogin(ctx, connConfig)
 	}
-	config.PrepareConn = failAfterLoss(rotator, config)
 	if pool.Pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		rotator.Close()
 		return nil, err
@@ -121,7 +122,7 @@ func (p *Pool) prepareLogin(ctx context.Context, config *pgx.ConnConfig) error {
 	if err != nil {
 		return err
 	}
-	c := &connection{rotator: p.rotator, session: session, prepared: map[string]string{}, pool: p.Pool, isIdle: true}
+	c := &connection{session: session, prepared: map[string]string{}, pool: p.Pool, isIdle: true}
 	config.Tracer = addTracer(config.Tracer, sessionTracer{c})
 	onPgError := config.OnPgError
 	config.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {

@@ -62,13 +62,12 @@ class _Session(LockingSession):
 
     connection: weakref.ref[Any] | None = None
 
-    def __init__(self, pool: weakref.ref[Any], loop: asyncio.AbstractEventLoop | None, losses: list[str | None]) -> None:
+    def __init__(self, pool: weakref.ref[Any], loop: asyncio.AbstractEventLoop | None, losses: list[str]) -> None:
         super().__init__(is_postgresql=True)
         self.pool, self.loop, self.losses = pool, loop, losses
 
-    def report_loss(self, what: str) -> None:
-        super().report_loss(what)
-        self.losses[:] = [self.loss]
+    def fail_checkout(self) -> None:
+        self.losses[:] = [str(self.loss)]
 
 
 class PoolRotation(Rotation):
@@ -84,14 +83,14 @@ class PoolRotation(Rotation):
         return bool(getattr(self.owner(), "closed", False))
 
     def connection_class(self, pool: Any) -> Any:
-        """Return a subclass of the pool's connection class that logs in through this rotation. Wrap getconn() and putconn()."""
+        """Return a subclass of the pool's connection class that logs in through this rotation. Observe checkouts and returns."""
         if not hasattr(pool, "drain"):
             raise Error("leasekeeper needs psycopg_pool 3.3 or later; upgrade psycopg-pool")
         _check_private_members(pool)
         rotation, base, pool_ref = self, pool.connection_class, weakref.ref(pool)
         is_async = isinstance(pool, AsyncConnectionPool)
         cursor_class = functools.cache(functools.partial(_reporting_cursor, self))
-        losses: list[str | None] = []  # The error for the pool's next checkout, if there is one.
+        losses: list[str] = []  # The error for the pool's next checkout, if there is one.
 
         async def sleep(seconds: float) -> None:
             if getattr(pool_ref(), "closed", True):
@@ -131,12 +130,12 @@ class PoolRotation(Rotation):
                 return coroutine if is_async else run_blocking(coroutine)
 
         # A lock can be lost while the caller waits for its connection, so these look only afterwards.
-        def getconn(*args: Any, **kwargs: Any) -> Any:
-            connection = plain_getconn(pool_ref(), *args, **kwargs)
+        def getconn(deadline: float) -> Any:
+            connection = plain_getconn(pool_ref(), deadline)
             return run_blocking(_raise_loss(pool_ref(), connection, losses)) if losses else connection
 
-        async def getconn_async(*args: Any, **kwargs: Any) -> Any:
-            connection = await plain_getconn(pool_ref(), *args, **kwargs)
+        async def getconn_async(deadline: float) -> Any:
+            connection = await plain_getconn(pool_ref(), deadline)
             return await _raise_loss(pool_ref(), connection, losses) if losses else connection
 
         def putconn(conn: Any) -> Any:
@@ -146,9 +145,9 @@ class PoolRotation(Rotation):
             coroutine = _return_connection(pool_ref(), conn, session)
             return coroutine if is_async else run_blocking(coroutine)
 
-        plain_getconn: Any = type(pool).getconn
+        plain_getconn: Any = type(pool)._getconn_with_check_loop  # getconn() itself may be wrapped, or be the pool's only reference.
         plain_putconn: Any = type(pool).putconn
-        pool.getconn, pool.putconn = getconn_async if is_async else getconn, putconn
+        pool._getconn_with_check_loop, pool.putconn = getconn_async if is_async else getconn, putconn
         return Connection
 
     def retire(self, sessions: list[Any]) -> None:
@@ -170,8 +169,9 @@ class PoolRotation(Rotation):
 
 
 def _check_private_members(pool: Any) -> None:
-    """These members are first used in a rotation, which is too late to learn that one is missing."""
-    for owner, member in (pool, "_pool"), (pool, "_add_to_pool"), (pool, "run_task"), (sync_module, "AddConnection"):
+    """Most of these members are first used in a rotation, which is too late to learn that one is missing."""
+    for owner, member in ((pool, "_pool"), (pool, "_add_to_pool"), (pool, "_getconn_with_check_loop"), (pool, "run_task"),
+                          (sync_module, "AddConnection")):
         if not hasattr(owner, member):
             raise Error(f"psycopg_pool has no {member}, which leasekeeper needs; upgrade leasekeeper or use an older psycopg-pool")
 
@@ -191,7 +191,7 @@ async def _fetch(connection: Any, query: str) -> Any:
         await _result(connection.rollback())
 
 
-async def _raise_loss(pool: Any, connection: Any, losses: list[str | None]) -> Any:
+async def _raise_loss(pool: Any, connection: Any, losses: list[str]) -> Any:
     """Fail a checkout, or return its connection if another thread has taken the error."""
     try:
         loss = losses.pop()

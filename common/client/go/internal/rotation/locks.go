@@ -59,6 +59,7 @@ type Locks struct {
 	hasWarned bool
 
 	isUserDropped bool
+	wasAlive      bool // The server has responded since the connection was last used.
 }
 
 // MentionsLock is a cheap test that nearly every statement fails.
@@ -189,6 +190,7 @@ func (l *Locks) PrepareToClose(session *Session, run QueryValue, isPostgreSQL bo
 		// MySQL can count a session's locks only by releasing them.
 		if count, err := run(ctx, "SELECT CONCAT(RELEASE_ALL_LOCKS())"); err == nil {
 			if count != "0" {
+				l.wasAlive = true
 				l.reportLoss(session)
 			}
 			return true
@@ -221,8 +223,10 @@ func (l *Locks) reportLoss(session *Session) {
 		message = "leasekeeper: closing a connection on which the pool saw no GET_LOCK; the advisory lock is lost; " +
 			"keep a connection checked out while it holds a lock from a stored routine or from Unwrap"
 	}
-	loss := errors.New(message)
-	session.rotator.loss.Store(&loss)
+	if l.wasAlive { // Otherwise the session had ended, probably long after it released its lock.
+		loss := errors.New(message)
+		session.rotator.loss.Store(&loss)
+	}
 	session.rotator.stream.Log.Error(message, "version", session.version.id)
 }
 
@@ -244,7 +248,7 @@ func (l *Locks) IsDue() bool {
 
 // OnReturn records that the connection has been used, and checks it if the names of its locks have piled up.
 func (l *Locks) OnReturn(session *Session, run QueryValue) {
-	l.confirmed = false
+	l.confirmed, l.wasAlive = false, false
 	if len(l.tests) >= l.checked+lockBatch {
 		l.check(session, run)
 	}
@@ -262,13 +266,14 @@ func (l *Locks) check(session *Session, run QueryValue) {
 		l.runTests(ctx, session, run)
 	}
 	// The agent learns of an operator's revocation only when it next renews the lease, and never for a secret without a lease.
-	if session.IsRetired() && l.KeepOpen(session) {
+	if session.IsRetired() && l.mayBeHeld() && !l.isUserDropped {
 		query := mySQLUserTest
 		if l.tests[postgreSQLTest] {
 			query = postgreSQLUserTest
 		}
 		_, err := run(ctx, query)
 		l.isUserDropped = saysUserIsDropped(err)
+		l.wasAlive = l.wasAlive || err == nil || l.isUserDropped
 	}
 }
 
@@ -276,6 +281,7 @@ func (l *Locks) runTests(ctx context.Context, session *Session, run QueryValue) 
 	tests := slices.Collect(maps.Keys(l.tests))
 	digits, err := run(ctx, "SELECT CONCAT("+strings.Join(tests, ", ")+")")
 	if l.confirmed = err == nil && len(digits) == len(tests); l.confirmed {
+		l.wasAlive = true
 		for i, test := range tests {
 			if digits[i] == '0' {
 				delete(l.tests, test)

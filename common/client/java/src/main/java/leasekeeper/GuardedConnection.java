@@ -37,6 +37,7 @@ final class GuardedConnection implements InvocationHandler {
     private boolean hasWarned;
     private LockResult awaited; // Null unless the last statement that mentions a lock may turn out to have been refused.
     private boolean isUnkept;
+    private volatile boolean wasAlive; // The server has responded while the retired connection may have held a lock.
 
     GuardedConnection(Connection connection, boolean isPostgresql, AtomicReference<String> loss) {
         this.connection = connection;
@@ -231,22 +232,25 @@ final class GuardedConnection implements InvocationHandler {
             }
         }
         boolean isKnown = locks.mayBeHeld();
-        if (isKnown && !isUserLost && !isUserDropped()) {
+        if (isKnown && !isUserDropped() && !isUserLost) {
             return false;
         }
         boolean isLost = isPostgresql ? isKnown : hasLocks(Locks.MYSQL_RELEASE_ALL, isKnown);
         if (isLost && isKnown) {
-            reportLoss("closing a connection whose user is revoked or can no longer be kept; the advisory lock is lost, "
-                    + "if the connection held one; release locks within the secret's keep_limit");
+            // A session that had already ended has probably released its lock long before.
+            reportLoss(wasAlive, "closing a connection whose user is revoked or can no longer be kept; "
+                    + "the advisory lock is lost, if the connection held one; release locks within the secret's keep_limit");
         } else if (isLost) {
-            reportLoss("closing a connection on which the pool saw no GET_LOCK; the advisory lock is lost; "
+            reportLoss(true, "closing a connection on which the pool saw no GET_LOCK; the advisory lock is lost; "
                     + "keep a connection checked out while it holds a lock from a stored routine or from unwrap()");
         }
         return true;
     }
 
-    private void reportLoss(String message) {
-        loss.set(message);
+    private void reportLoss(boolean failsCheckout, String message) {
+        if (failsCheckout) {
+            loss.set(message);
+        }
         LOG.error(message);
     }
 
@@ -268,9 +272,12 @@ final class GuardedConnection implements InvocationHandler {
     private boolean isUserDropped() {
         try {
             queryValue(locks.userTest(), CHECK_TIMEOUT_MS);
+            wasAlive = true;
             return false;
         } catch (SQLException e) {
-            return SqlErrors.saysUserIsDropped(e);
+            boolean isDropped = SqlErrors.saysUserIsDropped(e);
+            wasAlive |= isDropped;
+            return isDropped;
         }
     }
 
