@@ -15,7 +15,7 @@ from servers import Failed
 STACK = os.path.join(TOP, "compose", "stack.py")
 # The tests mount file systems, set the clocks of time namespaces, inspect the daemons and pin them to a processor.
 # /run is a tmpfs, as under systemd. The scratch directories are in /dev/shm, and the tests run programs from them.
-PRIVILEGES = ["--tmpfs", "/run:exec", "--tmpfs", "/dev/shm:exec,size=2g,mode=1777",
+PRIVILEGES = ["--tmpfs", "/run:exec", "--tmpfs", "/dev/shm:exec,size=8g,mode=1777",
               *(f"--cap-add={name}" for name in ("SYS_ADMIN", "SYS_TIME", "SYS_PTRACE", "SYS_NICE")),
               "--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined"]
 FLAGS = ["--init", "--network", "host", *PRIVILEGES]

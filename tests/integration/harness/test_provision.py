@@ -114,6 +114,8 @@ def test_remote_database_is_verified_with_the_ca_of_dbinfo(stand, run, remote, t
 
 def test_remote_database_without_tls_needs_the_option(stand, run, scratch):
     with remote_database(scratch, "provision-plain", tls=False) as plain:
+        with open(plain.client_config, "a", encoding="utf-8") as config:  # From 11.4 on, MariaDB's client requires TLS by default.
+            config.write("[client-mariadb]\nssl=0\n")
         before = snapshot(stand.vault, plain)
         assert "--no-database-tls" in run(database=plain, host=REMOTE).stderr
         assert snapshot(stand.vault, plain) == before

@@ -8,7 +8,6 @@ from agent_support import socket_activation
 from daemons import Agent
 from vault import FakeVault
 
-pytestmark = pytest.mark.quick
 OPEN = "api_proxy { use_auto_auth_token = true }\n"
 ALLOW = 'allow { user = "@UID" }'
 PROXY = f'proxy "p" {{\n {ALLOW}\n path "kv/*" {{ capabilities = ["read"] }}\n}}\n'
@@ -33,6 +32,7 @@ def mode_of(agent):
     return os.stat(agent.socket).st_mode & 0o777
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(("text", "umask", "mode"), [
     (OPEN + listener(), 0o022, 0o640),
     (OPEN + listener(), 0o077, 0o600),
@@ -55,6 +55,7 @@ def test_socket_of_a_unit_keeps_its_mode_without_a_warning(agent):
     assert mode_of(agent) == 0o660 and "mode" not in agent.log(), agent.log()
 
 
+@pytest.mark.quick
 def test_check_warns_while_the_group_can_still_connect(agent):
     with socket.socket(socket.AF_UNIX) as earlier:
         earlier.bind(agent.socket)

@@ -12,7 +12,7 @@
 #include "agent/render/public_material.h"
 #include "common/mem.h"
 
-#define NONE ((id_t)-1)
+#define NONE (~(id_t)0)
 
 enum { ROOT, AGENT = 100, APP, STAFF };
 
