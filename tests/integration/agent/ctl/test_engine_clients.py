@@ -180,7 +180,7 @@ def test_who_is_no_operator_gets_nothing_done(stand, agent):
         assert denied.returncode == 1, words
         assert "denied" in denied.stderr
     assert versions(stand) == before
-    assert not made.asked()
+    assert not made.caused()
 
 
 def test_exit_codes_of_wrong_use_and_of_an_agent_that_is_not_there(stand, agent):
@@ -224,7 +224,7 @@ def test_bao_reads_a_lease_through_the_socket(stand, agent, name):
     assert answer["lease_id"].startswith(stand.names.creds_path + "/")
     assert answer["renewable"] is False
     assert 3500 < answer["lease_duration"] <= 3600
-    assert not made.asked(), "a read on the socket reached OpenBao"
+    assert not made.caused(), "a read on the socket reached OpenBao"
 
 
 @pytest.mark.quick
@@ -252,7 +252,7 @@ def test_bao_can_neither_write_nor_read_what_is_not_configured(stand, agent):
     for words in (["lease", "revoke", "x"], ["write", "-f", "auth/token/revoke-self"]):  # The agent answers these, and does nothing.
         assert bao(stand, *words, **address).returncode == 0, words
     assert versions(stand) == before
-    assert not made.asked()
+    assert not made.caused()
 
 
 @pytest.mark.root
@@ -270,7 +270,7 @@ def test_bao_reads_through_a_loopback_port(stand, port_agent):
             denied = run([*stand.ids.prefix(uid), stand.scratch.program(bao_program(), stand.ids.app), "read",
                           stand.names.creds_path], {"HOME": "/nonexistent", "VAULT_ADDR": url})
             assert denied.returncode != 0 and "permission denied" in denied.stderr, denied.stderr
-    assert not made.asked()
+    assert not made.caused()
 
 
 HVAC = r"""
@@ -330,7 +330,7 @@ def test_hvac_reads_through_the_agent(stand, port_agent, way):
     assert said["kv1"]["data"] == stand.dbinfo()
     assert said["kv2"]["data"]["data"] == stand.dbinfo()
     assert "permission denied" in said["write"]
-    assert not made.asked()
+    assert not made.caused()
 
 
 @pytest.mark.slow

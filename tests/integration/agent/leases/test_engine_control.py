@@ -35,7 +35,7 @@ def test_a_reload_applies_the_difference_alone(stand):
         wait_until("the added secret", lambda: version_of(stand, "more"))
     after = versions(stand)
     assert {name: after[name] for name in before} == before
-    assert made.asked() == [("read", "sys/internal/ui/mounts/" + stand.names.kv2_path), ("read", stand.names.kv2_path)]
+    assert made.caused() == [("read", "sys/internal/ui/mounts/" + stand.names.kv2_path), ("read", stand.names.kv2_path)]
     assert stand.secret("more")["data"] == stand.dbinfo()
 
 
@@ -48,7 +48,7 @@ def test_on_hup_reload_leaves_out_the_replacing(stand):
     wait_until("the added secret", lambda: versions(stand).get("more"))
     after = versions(stand)
     assert {name: after[name] for name in before} == before
-    assert made.asked() == [("read", "sys/internal/ui/mounts/" + stand.names.kv2_path), ("read", stand.names.kv2_path)]
+    assert made.caused() == [("read", "sys/internal/ui/mounts/" + stand.names.kv2_path), ("read", stand.names.kv2_path)]
 
 
 def test_sighup_reads_the_difference_and_then_replaces(stand):
@@ -98,7 +98,7 @@ def test_a_bad_configuration_is_refused_as_a_whole(stand):
     assert agent.health() == 200
     wait_for_log(agent, "the previous configuration stays in effect")
     assert versions(stand) == before
-    assert not made.asked()
+    assert not made.caused()
     agent.config.secrets = ""
     assert reload(agent).status == 200
     assert agent.status()["health"] == {"status": "ok", "reasons": []}
@@ -113,7 +113,7 @@ def test_another_vault_needs_a_restart(stand):
     assert answer.status == 400
     assert "needs a restart" in answer.text
     assert versions(stand) == before
-    assert not made.asked()
+    assert not made.caused()
 
 
 def test_a_reload_tells_what_waits_for_a_restart(stand):
@@ -168,7 +168,7 @@ def test_a_removed_secret_is_lost_unlinked_and_revoked(stand):
     wait_until("its file in the state to go", lambda: "secret-second.json" not in os.listdir(agent.state))
     after = versions(stand)
     assert after == {name: before[name] for name in after}
-    assert made.asked() == [("update", "sys/leases/revoke")]
+    assert made.caused() == [("update", "sys/leases/revoke")]
 
 
 @pytest.mark.root
@@ -230,7 +230,7 @@ def test_on_stop_keep_leaves_lease_token_and_files(stand):
     assert stand.users() == {user}
     assert token_lives(stand, token)
     assert os.path.exists(path)
-    assert not made.asked()
+    assert not made.caused()
 
 
 @pytest.mark.fault(27)

@@ -130,7 +130,7 @@ def test_a_second_agent_on_the_same_state_is_refused(stand):
     assert "another leasekeeperd is using this state directory" in said
     assert stand.agent.health() == 200
     assert versions(stand) == before
-    assert not made.asked()
+    assert not made.caused()
 
 
 def test_a_secret_that_is_gone_from_the_configuration_after_a_restart(stand):
