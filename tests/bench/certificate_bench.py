@@ -62,8 +62,9 @@ class BundleChange(agent_bench.OursOnSocket):
         return f'{super().head()}secret "trust" {{ {keys} }}'
 
     def block(self, name: str, _path: str) -> str:
-        path = f"{INTERMEDIATES[int(name[1:]) % 2]}/sign/web"
-        return f'certificate "{name}" {{ path = "{path}"  common_name = "{name}.example"  allow {{ user = "{os.geteuid()}" }} }}'
+        """Regular lookups are off, because the agent would never be idle, and the status shows one like an unfinished check."""
+        keys = f'path = "{INTERMEDIATES[int(name[1:]) % 2]}/sign/web"  common_name = "{name}.example"  verify = "0"'
+        return f'certificate "{name}" {{ {keys}  allow {{ user = "{os.geteuid()}" }} }}'
 
     def add_root(self, name: str) -> None:
         self.ground.bao.vault().write("roots/root/generate/internal", {"common_name": name, "key_type": "ec"})
@@ -96,8 +97,10 @@ class BundleChange(agent_bench.OursOnSocket):
         while measure.cpu_seconds([self.process.pid]) - seconds > 0.001:
             seconds = measure.cpu_seconds([self.process.pid])
             time.sleep(QUIET_SECONDS)
-        if self.agent.versions() != versions or not self.has_checked_issuers():
-            raise Failed(f"{program} became idle without having restored and checked every certificate")
+        if changed := self.agent.versions().items() ^ versions.items():
+            raise Failed(f"{program} did not restore every version: {sorted(changed)[:10]}")
+        if not self.has_checked_issuers():
+            raise Failed(f"{program} became idle without having checked every certificate")
         return {"ready_cpu_s": ready_seconds, "cpu_s": seconds}
 
     def has_checked_issuers(self) -> bool:
