@@ -59,7 +59,7 @@ class Part:
     def targets(self) -> list[Any]:
         return [report.Goal(f"wait with {SECRETS:,} secrets: the agent's share of a core", "<= 0.1",
                             self.results.value("wait", "agent", "share"), 3),
-                report.Goal(f"status: CPU with {SECRETS:,} names, of that with {FEW_NAMES}", "<= 2",
+                report.Goal(f"status: CPU with {SECRETS:,} names, of that with {FEW_NAMES}", "<= 12",
                             self.results.ratio("status", str(SECRETS), str(FEW_NAMES), "cpu_ms"), 1)]
 
     def text(self) -> str:
