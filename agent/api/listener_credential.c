@@ -68,13 +68,21 @@ static struct config_secret *find_secret(const struct config *c, const char *nam
         return NULL;
 }
 
+/* If no rule matches a hook's name for the unit, that name may be an alias, whereas rules match the real name. */
+static bool may_serve(const struct listeners *all, const struct credential_rule *rule, const char *unit)
+{
+        const struct credential_rule *first = unit_credentials_find_rule(all, rule->id, unit);
+
+        return !first || first == rule;
+}
+
 /* A reload does not renew a credential, so a hook must know whether its unit gets the secret in that way. */
 static void note_in_hooks(const struct listeners *all, const struct credential_rule *rule, struct config_hooks *hooks)
 {
         for (size_t i = 0; i < hooks->len; i++) {
                 struct config_hook *h = &hooks->items[i];
 
-                if (!h->has_default_action || unit_credentials_find_rule(all, rule->id, h->unit) != rule)
+                if (!h->has_default_action || !may_serve(all, rule, h->unit))
                         continue;
                 h->credential_ids =
                         mem_resize((void *)h->credential_ids, h->credential_ids_len + 1, sizeof(*h->credential_ids));

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <systemd/sd-bus.h>
 #include <unistd.h>
 
@@ -113,55 +114,87 @@ static bool is_among_files(const char *source, const char *const *files)
         return false;
 }
 
-static bool is_our_credential(const struct runner_command *c, const char *id, const char *source)
+/* systemd searches these directories for a relative source, and for the pattern of an import. */
+static bool is_in_credential_store(const char *name, const char *const *files)
 {
-        static const char *const stores[] = {"/etc/credstore", "/run/credstore"}; /* for a relative path */
+        static const char *const stores[] = {"/etc/credstore", "/run/credstore"};
 
-        for (const char *const *ours = c->credential_ids; ours && *ours; ours++)
-                if (strcmp(*ours, id) == 0)
-                        return true;
-        if (*source == '/')
-                return is_among_files(source, c->files);
         for (size_t i = 0; i < array_len(stores); i++) {
-                cleanup_free char *path = mem_printf("%s/%s", stores[i], source);
+                cleanup_free char *path = mem_printf("%s/%s", stores[i], name);
 
-                if (is_among_files(path, c->files))
+                if (is_among_files(path, files))
                         return true;
         }
         return false;
+}
+
+/* Our sandbox may hide the source, and a needless restart does less harm than a revoked secret. */
+static bool may_be_socket(const char *source)
+{
+        struct stat st;
+
+        return stat(source, &st) < 0 || S_ISSOCK(st.st_mode);
+}
+
+static bool is_our_credential(const struct runner_command *c, const char *id, const char *source)
+{
+        if (*source != '/')
+                return is_in_credential_store(source, c->files);
+        for (const char *const *ours = c->credential_ids; ours && *ours; ours++)
+                if (strcmp(*ours, id) == 0 && may_be_socket(source))
+                        return true;
+        return is_among_files(source, c->files);
+}
+
+/* Return: 1, and ret is inside the list; 0 if this version of systemd does not have the property; -errno. */
+static int open_list(sd_bus *bus, const char *object, const char *property, const char *type, sd_bus_error *error,
+                     sd_bus_message **ret)
+{
+        int r = sd_bus_get_property(bus, MANAGER_NAME, object, SERVICE, property, error, ret, type);
+
+        if (sd_bus_error_has_name(error, SD_BUS_ERROR_UNKNOWN_PROPERTY)) {
+                sd_bus_error_free(error);
+                return 0;
+        }
+        return r < 0 ? r : sd_bus_message_enter_container(*ret, 'a', type + 1);
 }
 
 /* Return: 1 if EnvironmentFile= names one of the files; 0; -errno. */
 static int find_environment_file(sd_bus *bus, const char *object, const struct runner_command *c, sd_bus_error *error)
 {
         __attribute__((cleanup(sd_bus_message_unrefp))) sd_bus_message *list = NULL;
-        int r = sd_bus_get_property(bus, MANAGER_NAME, object, SERVICE, "EnvironmentFiles", error, &list, "a(sb)");
+        int r = open_list(bus, object, "EnvironmentFiles", "a(sb)", error, &list);
         const char *path;
         int is_optional;
 
-        if (r >= 0)
-                r = sd_bus_message_enter_container(list, 'a', "(sb)");
-        while (r >= 0 && (r = sd_bus_message_read(list, "(sb)", &path, &is_optional)) > 0)
+        while (r > 0 && (r = sd_bus_message_read(list, "(sb)", &path, &is_optional)) > 0)
                 if (is_among_files(path, c->files))
                         return 1;
         return r;
 }
 
-/* Return: 1 if LoadCredential= names one of the files or credentials; 0; -errno. */
+/* Return: 1 if LoadCredential= (systemd 247) names one of the files or credentials; 0; -errno. */
 static int find_credential(sd_bus *bus, const char *object, const struct runner_command *c, sd_bus_error *error)
 {
         __attribute__((cleanup(sd_bus_message_unrefp))) sd_bus_message *list = NULL;
-        int r = sd_bus_get_property(bus, MANAGER_NAME, object, SERVICE, "LoadCredential", error, &list, "a(ss)");
+        int r = open_list(bus, object, "LoadCredential", "a(ss)", error, &list);
         const char *id, *source;
 
-        if (sd_bus_error_has_name(error, SD_BUS_ERROR_UNKNOWN_PROPERTY)) { /* Credentials came with systemd 247. */
-                sd_bus_error_free(error);
-                return 0;
-        }
-        if (r >= 0)
-                r = sd_bus_message_enter_container(list, 'a', "(ss)");
-        while (r >= 0 && (r = sd_bus_message_read(list, "(ss)", &id, &source)) > 0)
+        while (r > 0 && (r = sd_bus_message_read(list, "(ss)", &id, &source)) > 0)
                 if (is_our_credential(c, id, source))
+                        return 1;
+        return r;
+}
+
+/* Return: 1 if ImportCredential= (systemd 254) matches one of the files; 0; -errno. */
+static int find_import(sd_bus *bus, const char *object, const struct runner_command *c, sd_bus_error *error)
+{
+        __attribute__((cleanup(sd_bus_message_unrefp))) sd_bus_message *list = NULL;
+        int r = open_list(bus, object, "ImportCredential", "as", error, &list);
+        const char *pattern;
+
+        while (r > 0 && (r = sd_bus_message_read(list, "s", &pattern)) > 0)
+                if (is_in_credential_store(pattern, c->files))
                         return 1;
         return r;
 }
@@ -200,6 +233,8 @@ static int needs_restart(sd_bus *bus, const struct runner_command *c, sd_bus_err
                 r = find_environment_file(bus, object, c, error);
                 if (r == 0)
                         r = find_credential(bus, object, c, error);
+                if (r == 0)
+                        r = find_import(bus, object, c, error);
         }
         free(object);
         return r;

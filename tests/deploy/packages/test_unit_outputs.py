@@ -2,12 +2,14 @@
 
 import pytest
 
-from box import wait_until
+from box import SUITE, wait_until
 
 CONFIG = "/etc/leasekeeper/agent.hcl"
 RULES = "/etc/polkit-1/rules.d/leasekeeper-hooks.rules"
+ALIAS = "/etc/systemd/system/alias.service"
 OUT = "/run/leasekeeper/out"
 CREDENTIALS = "/run/leasekeeper/credential.sock"
+STORE = "/run/credstore"
 RELOAD = "ExecReload=/bin/sh -c 'echo reload >>/run/app.log'"
 HOOK = 'on_change { unit = "app.service" }'
 ENV_FILE = f'file "{OUT}/app.env" {{ format = "env" }}'
@@ -35,7 +37,7 @@ def site(deployed):
     d.box.sh(f"sed s/nginx/app/ /usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules >{RULES}")
     yield d
     configure(d, "")
-    d.box.sh(f"systemctl stop app; rm -f /etc/systemd/system/app.service /etc/default/app /run/app.log {RULES}")
+    d.box.sh(f"systemctl stop app; rm -f /etc/systemd/system/app.service {ALIAS} /etc/default/app /run/app.log /run/app.seen {RULES}")
     d.box.sh("systemctl daemon-reload")
     d.start()
 
@@ -44,7 +46,7 @@ def start_app(d, blocks, settings):
     """The hook of the first version starts the unit, which logs each start and reload."""
     d.box.put("/etc/systemd/system/app.service", "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
               f"ExecStart=/bin/sh -c 'echo start >>/run/app.log'\n{settings}\n")
-    d.box.sh(f"ln -s {OUT}/app.env /etc/default/app && systemctl daemon-reload")
+    d.box.sh(f"ln -s {OUT}/app.env /etc/default/app && ln -s app.service {ALIAS} && systemctl daemon-reload")
     configure(d, blocks)
     d.box.sh("leasekeeper wait -timeout 60s && systemctl start app && : >/run/app.log")
 
@@ -60,6 +62,8 @@ HOOKS = {
     "template of the secret": (secret(HOOK) + TEMPLATE % (f"{OUT}/app.env", ""), f"EnvironmentFile={OUT}/app.env", "start"),
     "credential block": (secret(HOOK) + credential("a*.service"), f"LoadCredential=user:{CREDENTIALS}", "start"),
     "credential from a directory": (secret(f'directory "{OUT}/app" {{ }}', HOOK), f"LoadCredential=user:{OUT}/app/username", "start"),
+    "alias of the unit": (secret(HOOK.replace("app.", "alias.")) + credential("app.service"), f"LoadCredential=user:{CREDENTIALS}", "start"),
+    "same ID from a file": (secret(HOOK) + credential("other.service"), "LoadCredential=user:/etc/passwd", "reload"),
     "file that the program reads": (secret(ENV_FILE, HOOK), f"EnvironmentFile={OUT}/db.env", "reload"),
     "credential that is not loaded": (secret(HOOK) + credential("a*.service"), "", "reload"),
     "credential of another secret": (secret(HOOK) + credential("app.service", "db") + credential("a*.service"),
@@ -75,6 +79,19 @@ def test_default_action_restarts_only_a_unit_that_a_reload_would_not_serve(site,
     start_app(site, blocks, f"{setting}\n{RELOAD}")
     site.box.sh("leasekeeper rotate app && leasekeeper wait -strict -timeout 60s")
     assert site.box.sh("cat /run/app.log") == f"{expected}\n"
+
+
+@pytest.mark.parametrize(("pattern", "matches"), [("app.*", True), ("app.env:renamed", True), ("other.*", False)])
+def test_unit_that_imports_the_secret_is_restarted(site, pattern, matches):
+    """The systemd of Debian 12 ignores the setting."""
+    site.box.sh(f"install -d -o leasekeeper -m 0700 {STORE}")
+    site.box.drop_in("leasekeeperd.service", f"[Service]\nReadWritePaths=-{STORE}\n")
+    listing = "ExecStartPost=/bin/sh -c 'cat $$CREDENTIALS_DIRECTORY/app.env $$CREDENTIALS_DIRECTORY/renamed >/run/app.seen; true'"
+    start_app(site, secret(f'file "{STORE}/app.env" {{ format = "env" }}', HOOK), f"ImportCredential={pattern}\n{listing}\n{RELOAD}")
+    site.box.sh("leasekeeper rotate app && leasekeeper wait -strict -timeout 60s")
+    is_imported = matches and SUITE != "bookworm"
+    assert site.box.sh("cat /run/app.log") == ("start\n" if is_imported else "reload\n")
+    assert site.box.sh("cat /run/app.seen") == (site.box.sh(f"cat {STORE}/app.env") if is_imported else "")
 
 
 def test_unit_without_a_reload_needs_no_other_polkit_verb(site):

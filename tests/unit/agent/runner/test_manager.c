@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -33,6 +34,7 @@ static struct service { /* The properties of a hook's unit. */
         bool can_reload;
         const char *state, *environment_file;
         const char *credential; /* The source of the credential "id". NULL stands for a systemd without credentials. */
+        const char *import;     /* The pattern of ImportCredential=. NULL stands for a systemd before 254. */
 } service;
 
 static int send_removed(sd_bus *bus, const char *path, const char *unit, const char *result)
@@ -87,6 +89,10 @@ static int tell_property(sd_bus_message *m)
                 return sd_bus_reply_method_errorf(m, SD_BUS_ERROR_UNKNOWN_PROPERTY, "Unknown property.");
         if (strcmp(name, "LoadCredential") == 0)
                 return sd_bus_reply_method_return(m, "v", "a(ss)", 1, "id", service.credential);
+        if (strcmp(name, "ImportCredential") == 0 && !service.import)
+                return sd_bus_reply_method_errorf(m, SD_BUS_ERROR_UNKNOWN_PROPERTY, "Unknown property.");
+        if (strcmp(name, "ImportCredential") == 0)
+                return sd_bus_reply_method_return(m, "v", "as", 2, "tty.*", service.import);
         if (strcmp(name, "Job") == 0)
                 return sd_bus_reply_method_return(m, "v", "(uo)", job_type ? 7 : 0, job_type ? "/job/7" : "/");
         return sd_bus_reply_method_return(m, "v", "s", job_type);
@@ -149,9 +155,11 @@ static void start_manager(struct world *w)
         setenv("DBUS_SYSTEM_BUS_ADDRESS", address, 1);
         manager = fork();
         assert_true(manager >= 0);
-        if (manager == 0)
+        if (manager == 0) {
+                prctl(PR_SET_PDEATHSIG, SIGKILL); /* A failed assertion skips stop_manager(). */
                 for (;;)
                         serve(accept(listener, NULL, NULL));
+        }
         close(listener);
 }
 
@@ -235,19 +243,24 @@ static void unit_that_reads_the_secret_at_its_start_is_restarted(void **state)
                 const char *credential_id;
                 bool is_restarted;
         } cases[] = {
-                {{true, "active", "/run/out/db.env", NULL}, NULL, true},
-                {{true, "activating", "/run/out/*.env", NULL}, NULL, true},
-                {{true, "active", "/run/out/set/env", NULL}, NULL, true},
-                {{true, "active", "/etc/env", "/run/out/db.env"}, NULL, true},
-                {{true, "active", "/etc/env", "/run/out"}, NULL, true},
-                {{true, "active", "/etc/env", "key"}, NULL, true},
-                {{true, "active", "/etc/env", "/run/credential.sock"}, "id", true},
-                {{true, "active", "/etc/env", "/run/credential.sock"}, "other", false},
-                {{true, "active", "/run/out/db.env.local", "/run/out/db"}, NULL, false},
-                {{true, "active", "/etc/env", NULL}, "id", false},
-                {{true, "inactive", "/run/out/db.env", NULL}, NULL, false},
-                {{true, "failed", "/run/out/db.env", NULL}, NULL, false},
-                {{false, "active", "/run/out/db.env", NULL}, NULL, false},
+                {{true, "active", "/run/out/db.env", NULL, NULL}, NULL, true},
+                {{true, "activating", "/run/out/*.env", NULL, NULL}, NULL, true},
+                {{true, "active", "/run/out/set/env", NULL, NULL}, NULL, true},
+                {{true, "active", "/etc/env", "/run/out/db.env", NULL}, NULL, true},
+                {{true, "active", "/etc/env", "/run/out", NULL}, NULL, true},
+                {{true, "active", "/etc/env", "key", NULL}, NULL, true},
+                {{true, "active", "/etc/env", "/run/credential.sock", NULL}, "id", true},
+                {{true, "active", "/etc/env", "/etc/other", "key"}, NULL, true},
+                {{true, "active", "/etc/env", "/etc/other", "k*"}, NULL, true},
+                {{true, "active", "/etc/env", "/etc/other", "key.*"}, NULL, false},
+                {{true, "active", "/etc/env", "/etc/passwd", "id"}, "id", false},
+                {{true, "active", "/etc/env", "/etc/passwd", NULL}, "id", false},
+                {{true, "active", "/etc/env", "/run/credential.sock", NULL}, "other", false},
+                {{true, "active", "/run/out/db.env.local", "/run/out/db", NULL}, NULL, false},
+                {{true, "active", "/etc/env", NULL, NULL}, "id", false},
+                {{true, "inactive", "/run/out/db.env", NULL, NULL}, NULL, false},
+                {{true, "failed", "/run/out/db.env", NULL, NULL}, NULL, false},
+                {{false, "active", "/run/out/db.env", NULL, NULL}, NULL, false},
         };
         static const char restarted[] = "method.service" NEEDS_RESTART "restart of method.service: the job ended with "
                                         "\"RestartUnit\"; see its journal\n";
@@ -268,7 +281,7 @@ static void refused_restart_names_the_polkit_verb(void **state)
 {
         struct world *w = *state;
 
-        service = (struct service){true, "active", "/run/out/db.env", NULL};
+        service = (struct service){true, "active", "/run/out/db.env", NULL, NULL};
         start_manager(w);
         assert_run(w, act_by_default, "denied.service", 1, "",
                    "denied.service" NEEDS_RESTART "restart of denied.service: access denied; a reload would not renew "
