@@ -190,11 +190,27 @@ int exec_child_fail(const struct exec_options *o, int err)
         return err == -ENOENT ? 127 : 126;
 }
 
+void exec_child_tie(struct exec_child *c)
+{
+        if (c->pid)
+                exec_lifeline_tie(&c->lifeline, c->stops_group ? -c->pid : c->pid);
+}
+
+void exec_child_signal(struct exec_child *c, int signo)
+{
+        if (!c->pid)
+                return;
+        /* A supervisor may kill us while a worker drains, and some workers abandon their task at a second SIGTERM. */
+        if (signo == SIGTERM)
+                exec_lifeline_untie(&c->lifeline);
+        kill(c->pid, signo);
+}
+
 void exec_child_forward(struct exec_child *c, int signo, bool has_it)
 {
         sigaddset(&c->forwarded, signo);
-        if (c->pid && !has_it)
-                kill(c->pid, signo);
+        if (!has_it)
+                exec_child_signal(c, signo);
         else if (c->pid && c->has_session)
                 kill(-c->pid, signo);
 }
@@ -215,6 +231,7 @@ static void await_leftovers(struct exec_child *c, const struct exec_options *o)
 /* The group is signalled only now, so that a master process can drain its workers first. */
 void exec_child_exited(struct exec_child *c, const struct exec_options *o, int status, bool was_stopped)
 {
+        exec_lifeline_untie(&c->lifeline);
         if (c->stops_group && (was_stopped || was_stopped_by_signal(c, status))) {
                 kill(-c->pid, SIGTERM);
                 c->group = c->pid;
