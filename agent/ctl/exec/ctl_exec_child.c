@@ -170,7 +170,9 @@ int exec_child_start(const struct exec_options *o, const struct exec_sockets *so
         pid_t pid = 0;
         int err;
 
-        *ret = (struct exec_child){.stops_group = has_group && !o->spares_group, .has_session = l.has_session};
+        *ret = (struct exec_child){.stops_group = has_group && !o->spares_group,
+                                   .has_session = l.has_session,
+                                   .restart_signo = o->restart_signo};
         sigemptyset(&ret->forwarded);
         /* A zombie counts as a member of its group, and process 1 of a container may never reap it. */
         if (ret->stops_group)
@@ -190,18 +192,12 @@ int exec_child_fail(const struct exec_options *o, int err)
         return err == -ENOENT ? 127 : 126;
 }
 
-void exec_child_tie(struct exec_child *c)
-{
-        if (c->pid)
-                exec_lifeline_tie(&c->lifeline, c->stops_group ? -c->pid : c->pid);
-}
-
 void exec_child_signal(struct exec_child *c, int signo)
 {
         if (!c->pid)
                 return;
-        /* A supervisor may kill us while a worker drains, and some workers abandon their task at a second SIGTERM. */
-        if (signo == SIGTERM)
+        /* A supervisor may kill us while a worker drains, and some workers abandon their task at a second signal. */
+        if (signo == SIGTERM || signo == c->restart_signo)
                 exec_lifeline_untie(&c->lifeline);
         kill(c->pid, signo);
 }

@@ -10,8 +10,8 @@ struct exec_lifeline { /* It starts as zeros. */
         int fds[2];
 };
 
-/* target is a process, or a process group if it is negative. If the kernel refuses, the target outlives us. */
-void exec_lifeline_tie(struct exec_lifeline *l, pid_t target);
+/* If the kernel refuses, the program outlives us. */
+void exec_lifeline_tie(struct exec_lifeline *l, pid_t program);
 void exec_lifeline_untie(struct exec_lifeline *l); /* This sends no signal, and may be repeated. */
 
 #endif

@@ -94,8 +94,7 @@ def change_key(site):
 @pytest.mark.parametrize(("options", "wrapper"), [
     pytest.param((), (), id="job"),
     pytest.param(("-restart-signal", "HUP"), (), id="service"),
-    pytest.param(("-no-kill-group",), (), id="without its group"),
-    pytest.param(("-relay", "PORT=127.0.0.1:@PORT"), START_SCRIPT, id="start script"),
+    pytest.param(("-relay", "PORT=127.0.0.1:@PORT"), (), id="relay"),
     pytest.param((), GOSU, id="another user", marks=pytest.mark.root),
 ])
 def test_program_of_a_killed_exec_gets_sigterm(run, options, wrapper):
@@ -126,16 +125,17 @@ def test_reload_does_not_count_as_a_stop(run):
 
 @pytest.mark.ci
 @pytest.mark.parametrize("cause", ["stop", "restart"])
-def test_draining_program_gets_no_second_sigterm(run, cause):
-    """Some workers abandon their task at the second one."""
-    pid = start_served(run, "-restart-delay", "0")
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGHUP"])
+def test_draining_program_gets_no_further_signal(run, cause, name):
+    """Some workers abandon their task at a second signal."""
+    pid = start_served(run, "-restart-delay", "0", "-restart-signal", name)
     if cause == "stop":
-        run.process.popen.terminate()
+        run.process.popen.send_signal(signal.Signals[name])
     else:
         change_key(run.site)
-    run.wait_for_signal(pid, "SIGTERM")
+    run.wait_for_signal(pid, name)
     run.kill()
-    assert run.end(pid) == ["SIGTERM"]
+    assert run.end(pid) == [name]
 
 
 @pytest.mark.ci
@@ -146,7 +146,8 @@ def test_background_process_of_a_finished_program_is_left_alone(run):
 
 
 @pytest.mark.ci
-def test_no_kill_group_spares_the_rest_of_the_group(run):
-    pid = start_served(run, "-no-kill-group", wrapper=START_SCRIPT)
+def test_only_the_program_itself_is_signalled(run):
+    """A wrapper such as npm forwards the signal, so its child would otherwise get two."""
+    pid = start_served(run, wrapper=START_SCRIPT)
     run.kill()
     assert run.end(pid) == []
