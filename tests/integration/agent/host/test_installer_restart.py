@@ -174,6 +174,8 @@ def test_check_has_only_the_privileges_of_the_running_agent(tmp_path):
 @pytest.mark.root
 @pytest.mark.parametrize("is_loaded", [True, False], ids=["loaded", "another installation is loaded"])
 def test_netlink_units_of_1_4_0_are_stopped_only_if_they_are_ours(tmp_path, is_loaded):
+    if subprocess.run(["unshare", "--mount", "true"], check=False, capture_output=True).returncode:
+        pytest.skip("needs a mount namespace")
     ours, other = tmp_path / "leasekeeperd-netlink.socket", tmp_path / "other.socket"
     ours.touch()
     other.touch()
