@@ -95,6 +95,7 @@ class Case:
         self.case = case = json.loads(json.dumps(case).replace("@DIR@", self.folder))
         agent.dir.chmod(0o755)
         (agent.dir / "out").mkdir()
+        (agent.dir / "out").chmod(0o755)  # The agent closes no file in a private directory, as the umask 077 would create.
         agent.state = agent.dir / "run"
         agent.state.mkdir(0o700)
         for path, content in {**case.get("files", {}), **case.get("before", {})}.items():
