@@ -76,9 +76,16 @@ def send(vault, method, path, body):
     assert int(status) < 400 or method == "DELETE", f"{method} {path}: {status} {text}"
 
 
+def make_public_directory(path):
+    """The mode of a template's file depends on who can enter the directories, so it must not depend on the umask."""
+    os.makedirs(path)
+    os.chmod(path, 0o755)
+
+
 def write(path, content):
     text, mode = (content["text"], int(content["mode"], 8)) if isinstance(content, dict) else (content, 0o644)
-    os.makedirs(os.path.dirname(path), exist_ok=True)
+    if not os.path.isdir(os.path.dirname(path)):
+        make_public_directory(os.path.dirname(path))
     with open(path, "w", encoding="utf-8", newline="") as f:
         f.write(text)
     os.chmod(path, mode)
@@ -94,8 +101,7 @@ class Case:
         self.folder, self.vault, self.code = agent.conf, vault, None
         self.case = case = json.loads(json.dumps(case).replace("@DIR@", self.folder))
         agent.dir.chmod(0o755)
-        (agent.dir / "out").mkdir()
-        (agent.dir / "out").chmod(0o755)  # The agent closes no file in a private directory, as the umask 077 would create.
+        make_public_directory(agent.dir / "out")
         agent.state = agent.dir / "run"
         agent.state.mkdir(0o700)
         for path, content in {**case.get("files", {}), **case.get("before", {})}.items():
