@@ -23,7 +23,7 @@ class Tools:
         for name, package in (("load", "openssl"), ("static", "libevent"), ("rawdb", "mysqlclient"), ("floor", "libcurl"),
                               ("bare_proxy", "libcurl"), ("delay", "")):
             flags = run("pkg-config", "--cflags", "--libs", package).split() if package else []
-            run(os.environ.get("CC", "cc"), "-std=gnu17", "-D_GNU_SOURCE", "-O2", "-Wall", f"-I{TOP}", "-o",
+            run(os.environ.get("CC", "cc"), "-std=gnu2x", "-D_GNU_SOURCE", "-O2", "-Wall", f"-I{TOP}", "-o",
                 os.path.join(self.folder, name), os.path.join(HERE, name + ".c"), *flags, "-pthread")
 
     def nginx(self):

@@ -22,6 +22,6 @@ def preload(name):
     os.chmod(folder, 0o755)
     source = os.path.join(os.path.dirname(os.path.abspath(__file__)), name + ".c")
     library = os.path.join(folder, name + ".so")
-    flags = ["-std=gnu17", "-D_GNU_SOURCE", "-O1", "-Wall", "-Wextra", "-shared", "-fPIC"]
+    flags = ["-std=gnu2x", "-D_GNU_SOURCE", "-O1", "-Wall", "-Wextra", "-shared", "-fPIC"]
     subprocess.run(["cc", *flags, "-o", library, source], check=True)
     return library

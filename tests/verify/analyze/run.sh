@@ -20,7 +20,7 @@ CHECKS=$CHECKS',-clang-analyzer-valist.*,-clang-analyzer-deadcode.DeadStores,-bu
 run_gcc() {
         rm -rf $out/gcc
         make --no-print-directory -k -j"$jobs" BUILD=$out/gcc WERROR= binaries \
-                CFLAGS='-std=gnu17 -fanalyzer -fdiagnostics-plain-output'
+                CFLAGS='-std=gnu2x -fanalyzer -fdiagnostics-plain-output'
 }
 
 # max-nodes: a fifth of the usual is six times as fast, and gcc looks at the same paths.
@@ -30,7 +30,7 @@ run_tidy() {
         # shellcheck disable=SC2016  # the inner shell expands
         find agent app common -name '*.c' | sort |
                 CHECKS=$CHECKS FLAGS=$flags xargs -n 8 -P "$jobs" sh -c 'clang-tidy --quiet --config="{}" --checks="$CHECKS" "$@" -- \
-                        -std=gnu17 -I. -D_GNU_SOURCE "-DLEASEKEEPER_VERSION=\"0\"" $FLAGS -Xclang -analyzer-config -Xclang max-nodes=50000' sh
+                        -std=gnu2x -I. -D_GNU_SOURCE "-DLEASEKEEPER_VERSION=\"0\"" $FLAGS -Xclang -analyzer-config -Xclang max-nodes=50000' sh
 }
 
 # It knows the C library without its headers, but not what these define as loops and lists.
