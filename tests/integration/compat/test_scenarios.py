@@ -83,10 +83,7 @@ class Correction:
 
 
 # Where ours differs from the previous release. Empty this when releases.py gets a new release.
-CORRECTIONS: dict[str, Correction] = {
-    "kill.database.exec": Correction(("issued",), "saves no token, so each start logs in"),
-    "kill.pkicert.exec": Correction(("issued",), "saves no token, so each start logs in"),
-}
+CORRECTIONS: dict[str, Correction] = {}
 
 
 @dataclasses.dataclass

@@ -31,13 +31,6 @@ def name_our_tarball(page: Path) -> None:
     page.write_text(text, encoding="utf-8")
 
 
-def complete_systemctl(test: Path) -> None:
-    """The release's fake systemctl knows only the properties that its installers read. These are empty for a unit of root."""
-    known = '"show --property=WorkingDirectory")'
-    added = '"show --property=User" | "show --property=Group,SupplementaryGroups" | '
-    test.write_text(test.read_text(encoding="utf-8").replace(known, added + known), encoding="utf-8")
-
-
 def prepare() -> None:
     """Unpack the release, and replace its product with links to ours."""
     releases.unpack(releases.PREVIOUS, TREE)
@@ -46,7 +39,6 @@ def prepare() -> None:
         (TREE / name).rename(TREE / "replaced" / name)
         (TREE / name).symlink_to(Path(TOP, name))
     name_our_tarball(TREE / "docs/INSTALL.md")
-    complete_systemctl(TREE / "tests/integration/agent/host/test_installer_restart.py")
     logs = Path(TOP, "build", "test-logs", "previous")
     logs.mkdir(parents=True, exist_ok=True)
     (TREE / "build").mkdir()
