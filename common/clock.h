@@ -11,6 +11,16 @@
 
 #define CLOCK_TEXT_LEN 32
 
+static inline uint64_t usec_min(uint64_t a, uint64_t b)
+{
+        return a < b ? a : b;
+}
+
+static inline uint64_t usec_max(uint64_t a, uint64_t b)
+{
+        return a > b ? a : b;
+}
+
 uint64_t clock_boottime_usec(void);  /* counts through a suspend; leases live by it */
 uint64_t clock_realtime_usec(void);  /* the wall clock; certificates live by it */
 uint64_t clock_monotonic_usec(void); /* for durations in metrics */

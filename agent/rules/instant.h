@@ -24,16 +24,6 @@ static inline uint64_t usec_sub(uint64_t a, uint64_t b)
         return a > b ? a - b : 0;
 }
 
-static inline uint64_t usec_min(uint64_t a, uint64_t b)
-{
-        return a < b ? a : b;
-}
-
-static inline uint64_t usec_max(uint64_t a, uint64_t b)
-{
-        return a > b ? a : b;
-}
-
 static inline uint64_t usec_fraction(uint64_t usec, double fraction)
 {
         return (uint64_t)((double)usec * fraction);

@@ -122,3 +122,13 @@ void host_prepare_threads(void)
         if (syscall(SYS_clone3, NULL, 0) < 0 && errno == EPERM) /* The kernel itself returns EINVAL. */
                 (void)prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter, 0, 0);
 }
+
+/* closefrom() aborts if it has neither close_range(), which came with Linux 5.9, nor /proc. */
+void host_close_from(int first_fd)
+{
+        if (host_has(HOST_PROC))
+                closefrom(first_fd);
+        else if (close_range((unsigned)first_fd, ~0U, 0) < 0)
+                for (int fd = getdtablesize() - 1; fd >= first_fd; fd--)
+                        close(fd);
+}

@@ -27,4 +27,6 @@ int host_recheck(enum host_feature feature);
 /* Lets the C library start threads in a sandbox that predates clone3(). Call it after PR_SET_NO_NEW_PRIVS. */
 void host_prepare_threads(void);
 
+void host_close_from(int first_fd); /* Closes this descriptor and all higher ones. */
+
 #endif
