@@ -13,7 +13,7 @@ from agent_bench import THEIRS, say
 from pool_fixture import PoolFixture
 from restart_bench import Programs, recipes
 
-LIMIT_SECONDS = 60
+LIMIT_SECONDS = 75
 POSTS_PER_SECOND = 20
 SETTLE_SECONDS = 4  # A new process has passed its first check by then.
 
@@ -28,10 +28,27 @@ class UnderReference(restart_bench.UnderReference):
         return int(self.port)
 
 
-Row = collections.namedtuple("Row", "server ttl rotates")
+class WithRelay(recipes.Gunicorn):
+    def command(self) -> str:
+        return recipes.replace_check(super().command(), "")
+
+
+class AsWorker(restart_bench.WithoutListen):
+    """exec sees none of its requests, as with a queue worker."""
+
+    def command(self) -> str:
+        return super().command().replace("leasekeeper exec", "leasekeeper exec -on-change restart")
+
+    def start_proxy(self) -> int:
+        return int(self.port)
+
+
+Row = collections.namedtuple("Row", "server ttl rotates goal_seconds", defaults=[None])
 OURS = "leasekeeper exec -overlap"
-ROWS = {f"{OURS}, TTL 1h": Row(recipes.Gunicorn, "1h", False),
-        f"{OURS}, TTL 1h, then rotate": Row(recipes.Gunicorn, "1h", True),
+ROWS = {f"{OURS}, TTL 1h": Row(recipes.Gunicorn, "1h", False, 10),
+        f"{OURS}, TTL 1h, then rotate": Row(recipes.Gunicorn, "1h", True, 10),
+        "leasekeeper exec -relay, TTL 1h": Row(WithRelay, "1h", False, 10),
+        "leasekeeper exec -on-change restart, TTL 1h": Row(AsWorker, "1h", False, 65),
         f"{THEIRS}, TTL 1h": Row(UnderReference, "1h", False),
         f"{THEIRS}, TTL 1m": Row(UnderReference, "1m", False)}
 
@@ -93,8 +110,8 @@ class Bench:
         return [run[key] for run in self.results.runs["recovery", title]]
 
     def targets(self) -> list[report.Goal]:
-        return [report.Goal(f"{title}: slowest recovery, s", "<= 10", max(self.values(title, "seconds")))
-                for title in ROWS if title.startswith(OURS)]
+        return [report.Goal(f"{title}: slowest recovery, s", f"<= {row.goal_seconds}", max(self.values(title, "seconds")))
+                for title, row in ROWS.items() if row.goal_seconds]
 
     def row(self, title: str) -> list[str]:
         def spread(key: str, digits: int) -> str:

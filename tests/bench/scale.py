@@ -25,6 +25,7 @@ SCENES = [
     ("token-max", "Tokens reach max_ttl together", 0),
     ("batch", "Batch tokens expire together", 0),
     ("certificates", "After a 1-minute deployment with 3 certificates each", 120),
+    ("exec", "Steady state with one lease under exec on each host", 0),
 ]
 WIDTH, HEIGHT, LEFT, TOP_GAP, COLUMNS = 450, 170, 44, 30, 2
 LOW, HIGH = 10, 10000  # requests a second, on a logarithmic scale

@@ -323,6 +323,8 @@ static void start_agent(struct fleet *f, struct fleet_agent *a, uint64_t at_usec
                 *w = (struct fleet_ward){0};
                 bucket_init(&w->bucket, 3, at_usec);
                 life_init(&w->life, &config, i < f->o.certificates ? KIND_CERTIFICATE : KIND_DYNAMIC, &w->bucket, 0);
+                if (i == 0 && f->o.has_exec)
+                        w->life.config.verify_usec = LEASE_VERIFY_OFTEN;
                 life_on_vault_away(&w->life);
         }
 }

@@ -28,6 +28,7 @@ struct fleet_options {
         bool not_renewable;          /* the leases */
         double token_s, token_max_s; /* token_max_s 0: periodic */
         bool token_batch;
+        bool has_exec;  /* A program under exec uses the first secret of each agent. */
         double start_s; /* the agents start spread evenly over so long */
         double carries; /* requests a second that Vault answers; 0: any number */
         double seconds; /* it runs so long at most */

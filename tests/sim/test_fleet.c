@@ -52,17 +52,19 @@ static const struct scene {
         double token_max_s;
         bool token_batch;
         unsigned certificates; /* Each agent has these in addition to its leases. */
+        bool has_exec;
 } scenes[] = {
-        {"steady", NULL, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0},
-        {"outage", seal, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0},
-        {"long-outage", seal_for_long, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0},
-        {"deploy", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0},
-        {"slow-deploy", deploy_in_twenty_minutes, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0},
-        {"revoked", fleet_revoke_leases, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0},
-        {"lease-max", NULL, 22 * HOUR, 26 * HOUR, 60, 0, false, 0},
-        {"token-max", NULL, 5 * HOUR, 9 * HOUR, 60, 8 * HOUR, false, 0},
-        {"batch", NULL, 0.25 * HOUR, 4.25 * HOUR, 60, 0, true, 0},
-        {"certificates", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 3},
+        {"steady", NULL, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
+        {"outage", seal, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
+        {"long-outage", seal_for_long, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
+        {"deploy", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
+        {"slow-deploy", deploy_in_twenty_minutes, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
+        {"revoked", fleet_revoke_leases, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
+        {"lease-max", NULL, 22 * HOUR, 26 * HOUR, 60, 0, false, 0, false},
+        {"token-max", NULL, 5 * HOUR, 9 * HOUR, 60, 8 * HOUR, false, 0, false},
+        {"batch", NULL, 0.25 * HOUR, 4.25 * HOUR, 60, 0, true, 0, false},
+        {"certificates", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 3, false},
+        {"exec", NULL, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, true},
 };
 
 static const struct scene *find(const char *name)
@@ -78,7 +80,7 @@ static struct fleet *run(const struct scene *s, unsigned agents, bool no_jitter)
         struct fleet *f = fleet_new(.agents = agents, .secrets = 3 + s->certificates, .certificates = s->certificates,
                                     .certificate_s = 24 * HOUR, .lease_s = HOUR, .max_s = 24 * HOUR, .token_s = HOUR,
                                     .token_max_s = s->token_max_s, .token_batch = s->token_batch, .start_s = s->start_s,
-                                    .seconds = s->until_s, .no_jitter = no_jitter);
+                                    .seconds = s->until_s, .has_exec = s->has_exec, .no_jitter = no_jitter);
 
         fleet_run_to(f, s->at_s);
         if (s->happen)
@@ -206,6 +208,18 @@ static void certificates_are_looked_up_hourly_and_apart(void **state)
         (void)state;
 }
 
+static void lease_under_exec_costs_one_lookup_a_minute(void **state)
+{
+        enum { AGENTS = 50 };
+        struct fleet *f = run(find("exec"), AGENTS, false);
+        double more = fleet_rate(f, SETTLE, SETTLE + 4 * HOUR) / AGENTS - steady() / SMALL;
+
+        assert_true(more * HOUR > 50 && more * HOUR < 60);
+        assert_int_equal(fleet_lost(f), 0);
+        fleet_free(f);
+        (void)state;
+}
+
 int main(int argc, char **argv)
 {
         const struct CMUnitTest tests[] = {
@@ -216,6 +230,7 @@ int main(int argc, char **argv)
                 cmocka_unit_test(revoked_leases_are_replaced_without_a_rush),
                 cmocka_unit_test(what_ends_together_is_replaced_apart),
                 cmocka_unit_test(certificates_are_looked_up_hourly_and_apart),
+                cmocka_unit_test(lease_under_exec_costs_one_lookup_a_minute),
         };
 
         if (argc == 4)

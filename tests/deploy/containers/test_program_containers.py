@@ -1,7 +1,5 @@
 """Which programs a rotation restarts when leasekeeper exec is process 1 of a container."""
 
-import pytest
-
 from box import wait_until
 from test_sidecar_restart import sidecar, stand  # noqa: F401
 
@@ -9,25 +7,23 @@ from test_sidecar_restart import sidecar, stand  # noqa: F401
 
 STARTED = '$$| = 1; print "started as $$ENV{DB_USER}\\n"; sleep 1 until -e "/dev/shm/stop"'
 LISTEN = "use IO::Socket::INET; my $$socket = IO::Socket::INET->new(LocalPort => 8000, Listen => 1) or die;"
+ENTRY_POINT = ["/opt/leasekeeper/leasekeeper", "exec", "-env", "DB_USER=db.username", "-entrypoint", "perl"]
 
 
-def start_and_rotate(sidecar, options, script):
-    entrypoint = ["/opt/leasekeeper/leasekeeper", "exec", *options, "-env", "DB_USER=db.username", "--"]
-    sidecar.start({"entrypoint": entrypoint, "command": ["perl", "-e", script], "restart": "no"})
+def start_and_rotate(sidecar, *options):
+    sidecar.start({"entrypoint": ENTRY_POINT, "command": [*options, "-e", LISTEN + STARTED], "restart": "no"})
     wait_until("the first start", sidecar.starts)
     sidecar.exec("agent", "leasekeeper", "rotate", "db")
 
 
-@pytest.mark.parametrize(("options", "script"), [([], LISTEN + STARTED), (["-on-change", "restart"], STARTED)],
-                         ids=["server", "worker"])
-def test_service_is_restarted(sidecar, options, script):
-    start_and_rotate(sidecar, options, script)
+def test_service_is_restarted(sidecar):
+    start_and_rotate(sidecar, "-on-change", "restart", "--")
     wait_until("the start with the new user", lambda: len(set(sidecar.starts())) == 2)
     assert sidecar.inspect("app")["State"]["Running"]
 
 
 def test_job_runs_once(sidecar):
-    start_and_rotate(sidecar, [], STARTED)
+    start_and_rotate(sidecar)
     wait_until("exec to let the job finish", lambda: "letting perl finish" in sidecar.log("app"))
     sidecar.try_exec("app", "touch", "/dev/shm/stop")  # The container may end before this command does.
     wait_until("the job to finish", lambda: not sidecar.inspect("app")["State"]["Running"])

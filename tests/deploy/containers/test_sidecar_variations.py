@@ -160,7 +160,7 @@ def test_a_static_role_keeps_its_trigger(create):
     config = project.directory / "agent/agent.hcl"
     config.write_text(config.read_text().replace('path = "database/creds/myapp"', inline('path = "database/static')))
     project.authorize()
-    shown["entrypoint"][2:2] = yaml.safe_load(f"[{inline('-restart-delay')}]")
+    shown["command"][2:2] = yaml.safe_load(f"[{inline('-restart-delay')}]")
     project.start_in_existing_project(shown)
     project.migrate(TRIGGER)
 

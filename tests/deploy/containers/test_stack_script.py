@@ -168,20 +168,19 @@ def generate(script, tmp_path, config):
 
 @pytest.mark.parametrize(("config", "options"), [
     (HTTP, []),
-    ({"ExposedPorts": None}, RESTART),
-    ({"ExposedPorts": {"53/udp": {}, "32768/tcp": {}}}, RESTART),
-    (HTTP | {"StopSignal": "SIGQUIT"}, ["-restart-signal", "QUIT"]),
-    (HTTP | {"StopSignal": "SIGTERM"}, []),
-    (HTTP | {"StopSignal": "15"}, []),
-    ({"StopSignal": "2"}, [*RESTART, "-restart-signal", "INT"]),
-    ({"StopSignal": "winch"}, [*RESTART, "-restart-signal", "WINCH"]),
-    *((HTTP | {"StopSignal": name}, ["-restart-signal", "RTMIN+3"]) for name in ("SIGRTMIN+3", "37", "RTMAX-27")),
-    (HTTP | {"StopSignal": "SIGIO"}, ["-restart-signal", "POLL"]),
+    ({}, []),
+    ({"StopSignal": "SIGQUIT"}, ["-restart-signal", "QUIT"]),
+    ({"StopSignal": "SIGTERM"}, []),
+    ({"StopSignal": "15"}, []),
+    ({"StopSignal": "2"}, ["-restart-signal", "INT"]),
+    ({"StopSignal": "winch"}, ["-restart-signal", "WINCH"]),
+    *(({"StopSignal": name}, ["-restart-signal", "RTMIN+3"]) for name in ("SIGRTMIN+3", "37", "RTMAX-27")),
+    ({"StopSignal": "SIGIO"}, ["-restart-signal", "POLL"]),
 ])
-def test_sidecar_declares_a_service_only_if_the_image_needs_it(script, tmp_path, config, options):
-    said, app = generate(script, tmp_path, config | {"Cmd": ["serve"]})
-    assert app["entrypoint"][2:app["entrypoint"].index("-env")] == options
-    assert ("One-off jobs need -keep" in said) == bool(options)
+def test_sidecar_declares_the_service_only_in_its_command(script, tmp_path, config, options):
+    _, app = generate(script, tmp_path, config | {"Cmd": ["serve"]})
+    assert app["entrypoint"][2:] == ["-env", "DB_USER=db.username", "-env", "DB_PASSWORD=db.password", "-entrypoint", ""]
+    assert app["command"] == [*RESTART, *options, "--", "serve"]
 
 
 @pytest.mark.parametrize(("config", "program", "command"), [
@@ -191,14 +190,15 @@ def test_sidecar_declares_a_service_only_if_the_image_needs_it(script, tmp_path,
 ])
 def test_sidecar_runs_the_command_of_the_image(script, tmp_path, config, program, command):
     _, app = generate(script, tmp_path, config)
-    assert (app["entrypoint"][app["entrypoint"].index("--") + 1:], app["command"]) == (program, command)
+    assert app["entrypoint"][app["entrypoint"].index("-entrypoint") + 1::2] == (program or [""])
+    assert app["command"] == [*RESTART, "--", *command]
     assert "environment" not in app
 
 
 @pytest.mark.parametrize(("config", "message"), [(None, "mine is not on this machine"), (HTTP, "mine has no command")])
 def test_sidecar_reports_an_unknown_command_and_does_not_fall_back_to_files(script, tmp_path, config, message):
     said, app = generate(script, tmp_path, config)
-    assert message in said and (app["entrypoint"][-1], app["command"]) == ("--", [])
+    assert message in said and (app["entrypoint"][-1], app["command"]) == ("", [*RESTART, "--"])
 
 
 def test_sidecar_gives_both_services_the_tag_that_it_builds(script, tmp_path):

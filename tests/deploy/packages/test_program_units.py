@@ -19,15 +19,14 @@ JOBS = {
     "forking": f"Type=forking\nExecStart=/bin/sh -c '{EXEC} -- /opt/program %N &'",
     # Its job inherits NOTIFY_SOCKET.
     "scheduler": f"Type=notify\nNotifyAccess=all\nExecStart=/bin/sh -c '{EXEC} -- /opt/program %N; exit'",
+    "notify": f"Type=notify\nExecStart={EXEC} -- /opt/program %N",
+    "migration": f"Type=notify\nNotifyAccess=all\nExecStartPre={EXEC} -- /opt/program %N\nExecStart=systemd-notify --ready",
 }
 
 
 def services():
-    return {"notify": f"Type=notify\nExecStart={EXEC} -- /opt/program %N",
-            "worker": f"ExecStart={EXEC} -on-change restart -- /opt/program %N",
-            "server": f"ExecStart={EXEC} -- /opt/program %N {free_port()}",
-            # The container lacks CAP_NET_ADMIN, without which ProcSubset=pid can hide the ports. test_exec_jobs.py covers that option.
-            "sandbox": f"ProtectProc=invisible\nExecStart={EXEC} -- /opt/program %N {free_port()}"}
+    return {"worker": f"Type=notify\nExecStart={EXEC} -on-change restart -- /opt/program %N",
+            "server": f"ProtectProc=invisible\nExecStart={EXEC} -on-change restart -- /opt/program %N {free_port()}"}
 
 
 def test_rotation_restarts_services_and_lets_jobs_finish(own_box, debs):

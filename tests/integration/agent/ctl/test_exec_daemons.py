@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from daemons import bin_dir
-from oracle import no_sanitizer
 from servers import wait_until
 from test_exec_relay import OVERLAP, SERVER, Service
 
@@ -121,7 +120,6 @@ def test_daemon_that_may_not_be_signalled_is_named_and_not_waited_for(container)
     assert "cannot stop sleep" in container.process.log_text()
 
 
-@no_sanitizer("its wrapper of vfork() keeps only one return address, and the reaper's call is nested")
 def test_program_inherits_its_listening_socket(container):
     script = 'test "$LISTEN_PID" = $$ && test -S /proc/$$/fd/3 && exit 7'
     client = [os.path.abspath(f"{bin_dir()}/leasekeeper"), "-socket", container.stand.agent.socket]
@@ -129,10 +127,10 @@ def test_program_inherits_its_listening_socket(container):
     assert subprocess.run([*CONTAINER, *client, *words], check=False, timeout=60).returncode == 7
 
 
-def test_stop_does_not_wait_for_the_daemon(container):
-    container.boot("-kill-after", "5m", daemon='trap "" TERM')
+def test_stop_lets_the_daemon_finish(container):
+    container.boot("-kill-after", "5m", daemon='trap "touch finished; exit" TERM')
     os.kill(container.process_1(), signal.SIGTERM)
-    assert container.exit_status() == 128 + signal.SIGTERM
+    assert container.exit_status() == 128 + signal.SIGTERM and (container.dir / "finished").exists()
 
 
 @pytest.mark.parametrize(("script", "status"), [

@@ -1,4 +1,4 @@
-"""leasekeeper exec restarts a service, but never runs a job twice."""
+"""leasekeeper exec restarts a declared service, and runs any other program once."""
 
 import os
 import signal
@@ -13,7 +13,7 @@ from postgresql import program
 from program_site import open_site
 from python_support import start_rotation, wait_for_users, wait_until_kept
 from scene import certificate
-from servers import Process, free_port, wait_until
+from servers import free_port, wait_until
 
 USER, KEY = ("-env", "V=db.username"), ("-env", "V=api.key")
 REMEDY = "-on-change restart"
@@ -28,12 +28,6 @@ with socket.create_server(("127.0.0.1", int(address))) if address.isdigit() else
     while not os.path.exists("stop"):
         time.sleep(0.05)
 """
-# The program's parent is a thread other than the first, as under Java or Go.
-THREAD = "import subprocess, sys, threading; threading.Thread(target=subprocess.run, args=[sys.argv[1:]]).start()"
-
-# It runs a command that inherits its listening socket, as a job does that PHP starts.
-LEAKER = ("import os, socket, sys; s = socket.create_server(('127.0.0.1', int(sys.argv[1]))); s.set_inheritable(True);"
-          "os.execv(sys.argv[2], sys.argv[2:])")
 
 
 @pytest.fixture
@@ -42,8 +36,8 @@ def site(stand):
         yield site
 
 
-def start_listener(site, *options, address="0", wrapper=()):
-    process = site.execute(*options, "--", *wrapper, sys.executable, "-c", LISTENER, str(site.agent.dir), address)
+def start_listener(site, *options, address="0"):
+    process = site.execute(*options, "--", sys.executable, "-c", LISTENER, str(site.agent.dir), address)
     process.wait_for("the program to start", lambda: site.seen() and site.acknowledgements())
     return process
 
@@ -64,10 +58,10 @@ def change_key(site):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("address", ["0", "job.sock"], ids=["ephemeral port", "unix socket"])
+@pytest.mark.parametrize("address", ["@PORT", "job.sock"], ids=["fixed port", "unix socket"])
 def test_job_finishes_with_its_old_user(site, address):
     site.start(site.db(grace="1m"))
-    job = start_listener(site, *USER, address=address)
+    job = start_listener(site, *USER, "-kill-after", "30s", address=address.replace("@PORT", str(free_port())))
     (old,) = site.seen()
     rotate_under(site, job)
     assert REMEDY in site.wait_for_failure("still uses an older version", "db")
@@ -90,21 +84,48 @@ def test_job_outlasts_the_grace_period_and_an_agent_restart(site):
 
 
 @pytest.mark.quick
-def test_secret_without_a_lease_stops_the_job_and_alarms(site):
+def test_kv_edit_spares_the_job_and_alarms(site):
+    site.start(site.api())
+    job = start_listener(site, *KEY)
+    change_key(site)
+    assert REMEDY in site.wait_for_alarm("runs once has an old version")
+    assert REMEDY in site.wait_for_failure("still uses an older version", "api") and REMEDY in job.log_text()
+    assert_finishes_once(site, job)
+    site.wait_for_calm()
+
+
+def test_keep_silences_the_alarm(site):
+    site.start(site.api())
+    job = start_listener(site, *KEY, "-keep")
+    change_key(site)
+    site.wait()
+    assert site.alarm() == ""
+    assert_finishes_once(site, job)
+
+
+def test_new_password_of_a_static_role_stops_the_job(site):
+    site.write(key="first", last_vault_rotation="2027-01-01T00:00:00Z")
     site.start(site.api())
     job = site.program(*KEY, script="trap 'exit 0' TERM", is_declared=False)
-    change_key(site)
+    site.write(key="second", last_vault_rotation="2027-01-02T00:00:00Z")
+    site.succeed("rotate", "api")
     assert (job.popen.wait(60), site.seen()) == (STOPPED, ["first"])
     assert REMEDY in job.log_text() and "told to stop" not in job.log_text()
     site.wait()
-    assert REMEDY in site.alarm()
+    assert REMEDY in site.wait_for_alarm("a program was stopped")
+    site.succeed("reload")
+    assert site.alarm() == ""
 
 
-def test_keep_limit_stops_the_job(site):
-    site.start(site.db('keep_limit = "1s"'))
+@pytest.mark.ci
+def test_alarm_precedes_the_stop_at_keep_limit(site):
+    site.start(site.db('keep_limit = "16s"'))
     job = start_listener(site, *USER)
     rotate_under(site, job)
+    site.wait_for_alarm("runs once has an old version")
     assert (job.popen.wait(60), len(site.seen())) == (STOPPED, 1)
+    site.wait_for_alarm("a program was stopped")
+    site.wait_for_calm()
 
 
 @pytest.mark.vault
@@ -134,27 +155,58 @@ def test_expiry_of_its_certificate_stops_the_job(site):
     assert "letting" in job.log_text()
 
 
-@pytest.mark.parametrize("wrapper", [(), ("sh", "-c", '"$@"; exit', "sh"), (sys.executable, "-c", THREAD)],
-                         ids=["direct", "script", "thread"])
-def test_fixed_port_makes_a_service(site, wrapper):
+def test_declared_service_is_restarted(site):
     site.start(site.api())
-    server = start_listener(site, *KEY, address=str(free_port()), wrapper=wrapper)
+    server = start_listener(site, *KEY, "-on-change", "restart")
     change_key(site)
     assert site.wait_for_starts(2) == ["first", "second"]
     (site.agent.dir / "stop").touch()
     assert server.popen.wait(60) == 0 and REMEDY not in server.log_text()
 
 
-def test_socket_that_the_caller_has_leaked_makes_no_service(site):
+@pytest.mark.slow
+@pytest.mark.ci
+def test_slow_exit_is_reported_until_the_restart(site):
+    site.start(site.db(grace="1m"))
+    lingers = f"trap 'until test -e {site.agent.dir}/stop; do sleep 0.1; done; exit' TERM"
+    server = site.program(*USER, script=lingers)
+    site.succeed("rotate", "db")
+    assert "-kill-after" in site.wait_for_alarm("slow to exit") and "-kill-after" in server.log_text()
+    assert site.seen()[0] in site.stand.users()
+    (site.agent.dir / "stop").touch()
+    site.wait_for_starts(2)
+    site.wait_for_calm()
+
+
+@pytest.mark.parametrize(("words", "expected"), [
+    (["--keep", "7", "--", "--help"], "--keep 7 -- --help"),
+    (["--version"], "--version"),
+    (["-entrypoint", "-h", "-entrypoint", "--", "-entrypoint", "", "x"], "-h --  x"),
+    (["-on-change", "restart", "-restart-signal", "INT", "--", "-x"], "-x"),
+    ([], ""),
+])
+def test_words_after_the_entry_point_belong_to_the_program(site, words, expected):
     site.start(site.api())
-    words = command(site.agent.socket, "exec", *KEY, "--", sys.executable, "-c", LISTENER, str(site.agent.dir), "0")
-    process = Process("exec", [sys.executable, "-c", LEAKER, str(free_port()), *words], site.agent.dir / "exec.log", base_env())
-    site.programs.append(process)
-    process.wait_for("the program to start", site.seen)
+    entry_point = [word for part in ("", "sh", "-c", 'printf %s "$*"', "sh") for word in ("-entrypoint", part)]
+    assert site.succeed("exec", *KEY, *entry_point, *words) == expected
+
+
+def test_limit_of_secrets_is_named(site):
+    site.start(site.api())
+    done = site.run("exec", *(f"-env=V{n}=s{n}.key" for n in range(257)), "--", "true")
+    assert done.returncode == 1 and "at most 256 secrets" in done.stderr
+
+
+def test_reload_signal_waits_for_a_handler(site):
+    site.start(site.api())
+    script = 'echo starting >>"$0"; until test -e "$0.go"; do sleep 0.05; done; trap \'echo reloaded >>"$0"\' HUP; while sleep 0.05; do :; done'
+    server = site.execute(*KEY, "-on-change", "signal:HUP", "-restart-delay", "0", "--", "sh", "-c", script, str(site.agent.dir / "seen"))
+    site.wait_for_starts(1)
     change_key(site)
-    process.wait_for("a restart or a stop", lambda: "secrets have changed" in process.log_text())
-    assert "restarting" not in process.log_text()
-    assert (process.popen.wait(60), site.seen()) == (STOPPED, ["first"])
+    site.wait_for_failure("still uses an older version", "api")
+    (site.agent.dir / "seen.go").touch()
+    assert site.wait_for_starts(2) == ["starting", "reloaded"] and server.popen.poll() is None
+    site.wait()
 
 
 def test_restart_signal_can_be_a_real_time_signal(site):
@@ -164,22 +216,6 @@ def test_restart_signal_can_be_a_real_time_signal(site):
     assert site.wait_for_starts(3) == ["first", "told", "second"]
     for name in ("RTMIN+", "RTMIN+31", "RTMIN+-1"):
         assert f"unknown signal {name}" in site.run("exec", *KEY, "-restart-signal", name, "--", "true").stderr
-
-
-@pytest.mark.root
-def test_port_is_found_under_proc_subset_pid(site):
-    sandbox = ["unshare", "--mount", "sh", "-c", 'mount -t proc -o subset=pid proc /proc && exec "$@"', "sh"]
-    if subprocess.call([*sandbox, "test", "-e", "/proc/self/net/tcp"]) != 0:
-        pytest.skip("subset=pid is unavailable here, or hides the ports")
-    site.start(site.api())
-    words = command(site.agent.socket, "exec", *KEY, "--", sys.executable, "-c", LISTENER, str(site.agent.dir), str(free_port()))
-    process = Process("exec", [*sandbox, *words], site.agent.dir / "exec.log", base_env())
-    try:
-        process.wait_for("the program to start", site.seen)
-        change_key(site)
-        assert site.wait_for_starts(2) == ["first", "second"]
-    finally:
-        process.stop()
 
 
 def test_dump_through_a_pipe_is_written_once(pg_pool):

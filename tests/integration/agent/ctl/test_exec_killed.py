@@ -1,8 +1,9 @@
-"""If leasekeeper exec is killed, its program gets SIGTERM, because nobody would restart it with the next credentials."""
+"""The reaper stops a program and what it has started: at a restart, at a stop, and if leasekeeper exec is killed."""
 
 import contextlib
 import os
 import signal
+from pathlib import Path
 
 import pytest
 
@@ -25,6 +26,7 @@ while True:
 PROGRAM = ("/usr/bin/python3", "-c", RECORDER)
 START_SCRIPT = ("sh", "-c", '"$@"; exit', "sh")
 IN_BACKGROUND = ("sh", "-c", '"$@" &', "sh")
+AS_DAEMON = ("sh", "-c", 'setsid -f "$@"; exec sleep 600', "sh")
 GOSU = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
 
 
@@ -56,6 +58,12 @@ class Run:
     def kill(self):
         self.process.popen.kill()
         self.process.popen.wait(60)
+
+    def kill_and_end(self, pid):
+        """Return the signals of a recorder that gets SIGTERM after exec was killed."""
+        self.kill()
+        self.wait_for_signal(pid, "SIGTERM")
+        return self.end(pid)
 
     def end(self, pid):
         """End a recorder, and return the signals that it got before."""
@@ -95,12 +103,13 @@ def change_key(site):
     pytest.param((), (), id="job"),
     pytest.param(("-restart-signal", "HUP"), (), id="service"),
     pytest.param(("-relay", "PORT=127.0.0.1:@PORT"), (), id="relay"),
+    pytest.param((), START_SCRIPT, id="start script"),
+    pytest.param((), AS_DAEMON, id="daemon"),
     pytest.param((), GOSU, id="another user", marks=pytest.mark.root),
 ])
 def test_program_of_a_killed_exec_gets_sigterm(run, options, wrapper):
     pid = start_served(run, *(word.replace("@PORT", str(free_port())) for word in options), wrapper=wrapper)
-    run.kill()
-    assert run.end(pid) == ["SIGTERM"]
+    assert run.kill_and_end(pid) == ["SIGTERM"]
 
 
 @pytest.mark.ci
@@ -110,8 +119,7 @@ def test_successor_of_a_restart_gets_sigterm_too(run):
     _, new = run.wait_for_starts(2)
     run.ended.add(old)
     run.site.wait()
-    run.kill()
-    assert (run.signals(old), run.end(new)) == (["SIGWINCH"], ["SIGTERM"])
+    assert (run.signals(old), run.kill_and_end(new)) == (["SIGWINCH"], ["SIGTERM"])
 
 
 @pytest.mark.ci
@@ -119,8 +127,7 @@ def test_reload_does_not_count_as_a_stop(run):
     pid = start_served(run)
     run.process.popen.send_signal(signal.SIGHUP)
     run.wait_for_signal(pid, "SIGHUP")
-    run.kill()
-    assert run.end(pid) == ["SIGHUP", "SIGTERM"]
+    assert run.kill_and_end(pid) == ["SIGHUP", "SIGTERM"]
 
 
 @pytest.mark.ci
@@ -146,8 +153,37 @@ def test_background_process_of_a_finished_program_is_left_alone(run):
 
 
 @pytest.mark.ci
-def test_only_the_program_itself_is_signalled(run):
-    """A wrapper such as npm forwards the signal, so its child would otherwise get two."""
-    pid = start_served(run, wrapper=START_SCRIPT)
+def test_killed_exec_ends_a_program_that_ignores_sigterm(run):
+    pid = start_served(run, "-kill-after", "1s")
     run.kill()
-    assert run.end(pid) == []
+    wait_until("the program to be killed", lambda: not os.path.exists(f"/proc/{pid}"))
+    run.ended.add(pid)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("wrapper", [START_SCRIPT, AS_DAEMON], ids=["start script", "daemon"])
+def test_restart_waits_for_what_the_program_has_left(run, wrapper):
+    old = start_served(run, "-restart-delay", "0", "-kill-after", "5m", wrapper=wrapper)
+    change_key(run.site)
+    run.wait_for_signal(old, "SIGTERM")
+    assert run.pids() == [old] and run.end(old) == ["SIGTERM"]
+    run.wait_for_starts(2)
+    assert (f"(process {old}), which the program has left running" in run.process.log_text()) == (wrapper is AS_DAEMON)
+
+
+@pytest.mark.ci
+def test_process_is_signalled_only_after_its_parent(run):
+    """A pool below a start script must be able to let its workers finish."""
+    pool = ("/usr/bin/python3", "-c", f"import subprocess, sys; subprocess.Popen(sys.argv[1:])\n{RECORDER}")
+    run.process = run.site.execute("-env", "V=api.key", "--", *START_SCRIPT, *pool, *PROGRAM)
+    pids = run.wait_for_starts(2)
+    (master,) = (pid for pid in pids if Path(f"/proc/{pid}/task/{pid}/children").read_text())
+    (worker,) = set(pids) - {master}
+    run.process.popen.terminate()
+    run.wait_for_signal(master, "SIGTERM")
+    os.kill(worker, signal.SIGHUP)
+    run.wait_for_signal(worker, "SIGHUP")
+    assert run.end(master) == ["SIGTERM"]
+    run.wait_for_signal(worker, "SIGTERM")
+    assert run.end(worker) == ["SIGHUP", "SIGTERM"]
+    assert run.process.popen.wait(60) == -signal.SIGTERM

@@ -1,11 +1,14 @@
-"""A server under leasekeeper exec -overlap whose database user was revoked, and servers that fail for other reasons."""
+"""A server under leasekeeper exec -relay whose database user was revoked, and servers that fail for other reasons."""
 
 import subprocess
+import time
+from datetime import datetime
 from pathlib import Path
 
 import pytest
 
 from daemons import base_env, bin_dir
+from lease_support import status_of
 from servers import wait_until
 from test_exec_relay import OVERLAP, Service
 
@@ -54,6 +57,29 @@ def test_server_recovers_from_a_revocation(service):
     assert service.get() == FAILED
     service.wait_for_only(service.wait_for_recovery(old))
     assert (service.stand.mints(), len(service.starts())) == (2, 2)
+
+
+@pytest.mark.parametrize("options", [(), ("-overlap", "port")], ids=" ".join)
+def test_error_reveals_a_revocation_without_a_check(service, options):
+    old = service.start(*options)
+    service.revoke()
+    service.wait_for_only(service.wait_for_recovery(old))
+    assert service.reports() > 0 and (service.stand.mints(), len(service.starts())) == (2, 2)
+
+
+def test_lease_of_a_connected_exec_is_looked_up_within_a_minute(service):
+    def seconds_to_lookup():
+        status = status_of(service.stand.agent, "db")
+        assert status["next_action"] == "look-up"
+        return datetime.fromisoformat(status["next_action_at"]).timestamp() - time.time()
+
+    assert seconds_to_lookup() > 300
+    service.start()
+    wait_until("an early lookup", lambda: seconds_to_lookup() <= 61)
+    service.stand.agent.stop()
+    service.stand.agent.start()
+    wait_until("an early lookup after the restart", lambda: status_of(service.stand.agent, "db")["next_action"] == "look-up"
+               and 20 < seconds_to_lookup() <= 61)
 
 
 @pytest.mark.parametrize("options", [OVERLAP, ()], ids=" ".join)

@@ -169,7 +169,6 @@ def test_program_has_users_on_a_primary_and_a_lagging_replica(scratch, pg_pool):
         replica.follow(pool.server)
         replica.start("recovery_min_apply_delay=2s")
         command = "exec " + code(task, "leasekeeper exec").replace("/opt/myapp", f"sh {pool.agent.dir}/myapp")
-        command = command.replace(" -- ", " -on-change restart -- ")  # Unlike a real server, the script has no port.
         job = Process("program", ["sh", "-c", command], pool.agent.dir / "program.log", environment(pool))
         cleanup.callback(job.stop)
 

@@ -1,5 +1,7 @@
 """Template commands and the exec program inherit the agent's environment and umask."""
 
+import pwd
+
 import pytest
 from daemons import Agent
 from vault import FakeVault
@@ -52,3 +54,29 @@ def test_program_with_its_own_user_does_not_get_the_headers_for_vault(scratch):
         assert agent.run(env={"VAULT_HEADERS": '{"X-Gateway": "key"}', "AWS_SECRET_ACCESS_KEY": "its own"}) == 0
     assert "AWS_SECRET_ACCESS_KEY=its own" in agent.log() and "DB_USER=" in agent.log()
     assert "VAULT_HEADERS" not in agent.log()
+
+
+def run_exec_block(scratch, script, more="", redirect="", env=None):
+    """Return what the program has printed. The agent's input is redirected as in a shell."""
+    with FakeVault(tls=False) as vault:
+        agent = Agent(scratch, vault.address)
+        agent.configure(f'env_template "DB_USER" {{ contents = "{USER}" }}\nexec {{\n command = ["/bin/sh", "-c", "{script}"]\n{more}\n}}\n')
+        (agent.dir / "input").write_text("piped")
+        agent.prefix += ["/bin/sh", "-c", f'exec "$@" {redirect.format(agent=agent)}', "sh"]
+        assert agent.run(env=env) == 0
+    return agent.log()
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("has_entry", [True, False])
+def test_program_with_its_own_user_gets_that_home(scratch, has_entry):
+    nobody = pwd.getpwnam("nobody")
+    owner = 'user = "nobody"' if has_entry else 'user = "64444"\n group = "64444"'
+    log = run_exec_block(scratch, "echo [$HOME $USER $LOGNAME]", owner, env={"HOME": "/root", "USER": "root", "LOGNAME": "root"})
+    assert (f"[{nobody.pw_dir} nobody nobody]" if has_entry else "[/root root root]") in log
+
+
+@pytest.mark.parametrize(("source", "expected"), [("{agent.dir}/input", "[piped]"), ("{agent.config_file}", "[]"),
+                                                  ("{agent.conf}/secret-id", "[]")])
+def test_program_reads_the_agents_input_unless_that_is_private(scratch, source, expected):
+    assert expected in run_exec_block(scratch, "echo [$(cat)]", redirect=f"<{source}")

@@ -93,6 +93,28 @@ static void passed_check_ends_the_wait(void **state)
         (void)state;
 }
 
+static void errors_without_a_check_are_reported_at_growing_gaps(void **state)
+{
+        static const unsigned reports_s[] = {2, 10, 26, 58, 118, 178};
+        struct exec_recovery r = {0};
+        size_t len = 0;
+
+        for (unsigned now = 0; now < 200; now++) {
+                exec_recovery_on_error(&r, AT(now), 0.5);
+                if (AT(now) < exec_recovery_check_usec(&r, false))
+                        continue;
+                assert_int_equal(exec_recovery_without_check(&r, AT(now)), EXEC_SUSPECT);
+                assert_true(len < sizeof(reports_s) / sizeof(reports_s[0]) && now == reports_s[len++]);
+        }
+        assert_int_equal(len, 6);
+        assert_false(exec_recovery_is_alarmed(&r) || exec_recovery_holds(&r, true, AT(200)));
+
+        (void)exec_recovery_without_check(&r, AT(1000)); /* After a quiet time, the gaps are short again. */
+        exec_recovery_on_error(&r, AT(1001), 0);
+        assert_true(exec_recovery_check_usec(&r, false) == AT(1008));
+        (void)state;
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -102,6 +124,7 @@ int main(void)
                 cmocka_unit_test(slow_check_is_reported_but_is_no_failure),
                 cmocka_unit_test(requests_wait_for_ten_seconds_if_an_outdated_process_fails),
                 cmocka_unit_test(passed_check_ends_the_wait),
+                cmocka_unit_test(errors_without_a_check_are_reported_at_growing_gaps),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

@@ -140,17 +140,15 @@ static void stranded_report_is_not_withdrawn_by_an_earlier_ack(void **state)
         struct store_secret *s = world_add(w, "db", "database/creds/notes", getuid());
         struct lk *lk = lk_open(w->path, "job", (const char *const[]){"db", NULL});
         uint64_t version;
-        bool is_stranded;
 
         world_publish(w, "db", "{}", 60);
         version = next_of_type(w, lk, LK_SECRET).version;
         assert_int_equal(lk_ack(lk, "db", version), 0);
-        lk_report_stranded(lk, "db", version);
+        lk_report_lag(lk, "db", version, LK_STRANDED);
         assert_int_equal(lk_keep(lk, "db", version + 1), 0); /* This is sent last, and refused. */
         next_of_type(w, lk, LK_SKIPPED);
         assert_int_equal(w->acked, 1);
-        assert_non_null(store_find_unready(s, GIVE_UP_USEC, &is_stranded));
-        assert_true(is_stranded);
+        assert_non_null(store_find_unready(s, STORE_STRANDED, GIVE_UP_USEC, NULL));
         lk_close(lk);
 }
 
@@ -160,16 +158,15 @@ static void adoption_ends_a_stranded_report_and_acknowledges_nothing(void **stat
         struct store_secret *s = world_add(w, "db", "database/creds/notes", getuid());
         struct lk *lk = lk_open(w->path, "job", (const char *const[]){"db", NULL});
         uint64_t version;
-        bool is_stranded;
 
         world_publish(w, "db", "{}", 60);
         version = next_of_type(w, lk, LK_SECRET).version;
-        lk_report_stranded(lk, "db", version);
+        lk_report_lag(lk, "db", version, LK_STRANDED);
         lk_report_adopted(lk, "db", version);
         assert_int_equal(lk_keep(lk, "db", version + 1), 0); /* This is sent last, and refused. */
         next_of_type(w, lk, LK_SKIPPED);
         assert_int_equal(w->rejected, 1);
-        assert_null(store_find_unready(s, GIVE_UP_USEC, &is_stranded));
+        assert_null(store_find_unready(s, STORE_STRANDED, GIVE_UP_USEC, NULL));
         assert_int_equal(w->acked, 0);
 
         assert_int_equal(lk_ack(lk, "db", version), 0);
