@@ -47,7 +47,7 @@ static void command_starts_without_close_range(void **state)
                 pid_t pid;
 
                 refuse_close_range(errors[i]);
-                assert_int_equal(program_start(&command, &pid, &output_fd, &failure_fd), 0);
+                assert_int_equal(program_start(&command, -1, &pid, &output_fd, &failure_fd), 0);
                 assert_int_equal(waitpid(pid, &status, 0), pid);
                 assert_int_equal(status, 0);
                 close(output_fd);
