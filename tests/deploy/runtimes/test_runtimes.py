@@ -17,12 +17,12 @@ CLIENT = "build/release/standalone/leasekeeper"
 PACKAGES = [*SYSTEM, "curl", "gunicorn", "libfcgi-bin", "npm", "php8.2-fpm", "python3-alembic", "python3-celery"]
 RESTART = ("-on-change", "restart")
 HTTP = "curl -sf http://127.0.0.1:8000/"
-FASTCGI = "SCRIPT_FILENAME=/work/user.php REQUEST_METHOD=GET cgi-fcgi -bind -connect 127.0.0.1:8000 </dev/null | tail -n 1"
+FASTCGI = "SCRIPT_FILENAME=/srv/user.php REQUEST_METHOD=GET cgi-fcgi -bind -connect 127.0.0.1:8000 </dev/null | tail -n 1"
 # npm does not pass SIGTERM on to its server, and PHP-FPM detaches from its start script.
 SERVERS = {
     "gunicorn": (["gunicorn", "--workers=2", "--bind=127.0.0.1:8000", "web"], HTTP),
     "npm": (["npm", "--offline", "--no-update-notifier", "start"], HTTP),
-    "php-fpm": (["sh", "-c", "php-fpm8.2 -n -D -y /work/fpm.conf && exec sleep 1800"], FASTCGI),
+    "php-fpm": (["sh", "-c", "php-fpm8.2 -n -D -y /srv/fpm.conf && exec sleep 1800"], FASTCGI),
 }
 
 
@@ -33,7 +33,7 @@ def programs_image():
 
 
 class Runtime:
-    """One container without a network. It sees the agent's socket, and has the applications in /work."""
+    """One container without a network. It sees the agent's socket, and has the applications in /srv."""
 
     def __init__(self, kind, image, site):
         self.kind, self.image, self.site, self.name = kind, image, site, None
@@ -44,9 +44,9 @@ class Runtime:
 
     def start(self, options, program):
         socket = self.site.agent.socket
-        words = ["/work/leasekeeper", "-socket", f"/agent/{os.path.basename(socket)}", "exec", "-env", "DB_USER=db.username",
+        words = ["/srv/leasekeeper", "-socket", f"/agent/{os.path.basename(socket)}", "exec", "-env", "DB_USER=db.username",
                  *options, "--", *program]
-        docker = ["docker", "run", "-d", "--pull=never", "-w/work", f"-v{self.dir}:/work", f"-v{os.path.dirname(socket)}:/agent"]
+        docker = ["docker", "run", "-d", "--pull=never", "-w/srv", f"-v{self.dir}:/srv", f"-v{os.path.dirname(socket)}:/agent"]
         if self.kind != "systemd":
             runtime = "runsc" if self.kind == "gVisor" else "runc"
             self.name = run(*docker, "--network=none", f"--runtime={runtime}", self.image, *words).strip()
@@ -54,7 +54,7 @@ class Runtime:
         flags = ["none" if flag == "host" else flag for flag in BOX_FLAGS]
         self.name = run(*docker, *flags, "--tmpfs=/run:exec", "--entrypoint=/bin/sh", self.image, *BOX_COMMAND).strip()
         wait_until("systemd", lambda: self.sh("systemctl is-system-running") in ("running", "degraded"))
-        settings = "-p Type=notify -p KillMode=mixed -p RemainAfterExit=yes -p WorkingDirectory=/work"
+        settings = "-p Type=notify -p KillMode=mixed -p RemainAfterExit=yes -p WorkingDirectory=/srv"
         run("docker", "exec", self.name, "systemd-run", "--unit=program", *shlex.split(settings), *words)
 
     def sh(self, command):

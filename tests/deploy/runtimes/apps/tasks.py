@@ -5,7 +5,7 @@ import sys
 import time
 from pathlib import Path
 
-WORK = Path("/work")
+WORK = Path("/srv")
 
 
 def note(event):

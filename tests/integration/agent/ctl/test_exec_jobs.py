@@ -199,8 +199,10 @@ def test_limit_of_secrets_is_named(site):
 
 def test_reload_signal_waits_for_a_handler(site):
     site.start(site.api())
-    script = 'echo starting >>"$0"; until test -e "$0.go"; do sleep 0.05; done; trap \'echo reloaded >>"$0"\' HUP; while sleep 0.05; do :; done'
-    server = site.execute(*KEY, "-on-change", "signal:HUP", "-restart-delay", "0", "--", "sh", "-c", script, str(site.agent.dir / "seen"))
+    script = ('echo starting >>"$0"; until test -e "$0.go"; do sleep 0.05; done; '
+              'trap \'echo reloaded >>"$0"\' HUP; while sleep 0.05; do :; done')
+    server = site.execute(*KEY, "-on-change", "signal:HUP", "-restart-delay", "0", "--",
+                          "sh", "-c", script, str(site.agent.dir / "seen"))
     site.wait_for_starts(1)
     change_key(site)
     site.wait_for_failure("still uses an older version", "api")

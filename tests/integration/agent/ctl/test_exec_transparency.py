@@ -160,7 +160,8 @@ def suspension(start):
 
 
 EVERYWHERE = [inherited_state, caught_signals, fatal_signals, own_endings, script_without_an_interpreter, standard_input]
-CASES = {"service": EVERYWHERE, "ssh": [*EVERYWHERE, caught_keys, interrupt], "shell": [*EVERYWHERE, caught_keys, interrupt, suspension]}
+CASES = {"service": EVERYWHERE, "ssh": [*EVERYWHERE, caught_keys, interrupt],
+         "shell": [*EVERYWHERE, caught_keys, interrupt, suspension]}
 
 
 @pytest.fixture

@@ -60,7 +60,8 @@ def run_exec_block(scratch, script, more="", redirect="", env=None):
     """Return what the program has printed. The agent's input is redirected as in a shell."""
     with FakeVault(tls=False) as vault:
         agent = Agent(scratch, vault.address)
-        agent.configure(f'env_template "DB_USER" {{ contents = "{USER}" }}\nexec {{\n command = ["/bin/sh", "-c", "{script}"]\n{more}\n}}\n')
+        agent.configure(f'env_template "DB_USER" {{ contents = "{USER}" }}\n'
+                        f'exec {{\n command = ["/bin/sh", "-c", "{script}"]\n{more}\n}}\n')
         (agent.dir / "input").write_text("piped")
         agent.prefix += ["/bin/sh", "-c", f'exec "$@" {redirect.format(agent=agent)}', "sh"]
         assert agent.run(env=env) == 0
