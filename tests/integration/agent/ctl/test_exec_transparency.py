@@ -234,3 +234,30 @@ def test_hangup_spares_the_detached_processes_of_a_job(site, tmp_path):
             assert job.wait_for("record", 2) == ["ready", str(int(signal.SIGWINCH))]
         finally:
             os.kill(detached, signal.SIGRTMAX)
+
+
+def behind_the_relay(site):
+    options = ("-env", "V=api.key", "-on-change", "restart", "-relay", f"PORT=127.0.0.1:{free_port()}")
+    return lambda: command(site.agent.socket, "exec", *options, "--")
+
+
+@pytest.mark.root
+def test_server_below_runuser_gets_the_terminal(site, tmp_path):
+    """runuser blocks SIGTTIN, and follows its child's suspension with SIGSTOP."""
+    site.start(site.api())
+    with starter("ssh", tmp_path, behind_the_relay(site)) as start:
+        job = start("/usr/sbin/runuser", "-u", "root", "--", "sh", "-c", 'read -r line; echo "$line" >>record')
+        os.write(job.input, b"word\n")
+        assert (job.wait_for("record", 1), job.end()) == (["word"], ["ended with 0"])
+
+
+def test_interrupt_stops_the_workers_of_a_server_that_has_the_terminal(site, tmp_path):
+    site.start(site.api())
+    with starter("ssh", tmp_path, behind_the_relay(site)) as start:
+        job = start("sh", "-c", "sleep 600 & exec cat >>record")
+        worker = job.find("sleep")
+        os.write(job.input, b"word\n")
+        job.wait_for("record", 1)
+        os.write(job.input, CTRL_C)
+        assert job.end() == [f"ended with {-signal.SIGINT}"]
+    assert (read_proc(worker, "stat"), site.alarm()) == ("", "")

@@ -81,3 +81,15 @@ def test_program_with_its_own_user_gets_that_home(scratch, has_entry):
                                                   ("{agent.conf}/secret-id", "[]")])
 def test_program_reads_the_agents_input_unless_that_is_private(scratch, source, expected):
     assert expected in run_exec_block(scratch, "echo [$(cat)]", redirect=f"<{source}")
+
+
+def test_helper_that_ignores_the_stop_signal_of_its_group_gets_sigterm(scratch):
+    """A shell starts a background job with SIGQUIT ignored."""
+    script = "(trap 'echo >@/stopped; exit' TERM; echo >@/started; while sleep 0.1; do :; done) & exec sleep 600"
+    with FakeVault(tls=False) as vault:
+        agent = Agent(scratch, vault.address)
+        agent.configure(f'env_template "DB_USER" {{ contents = "{USER}" }}\n'
+                        f'exec {{\n command = ["{script}"]\n restart_stop_signal = "SIGQUIT"\n kill_after = "5s"\n}}\n')
+        agent.launch().wait_file("started")
+        agent.stop()
+    assert agent.read("stopped") == "\n" and "did not exit in time" not in agent.log()
