@@ -101,6 +101,8 @@ def runtime(request, programs_image, stand):
 @pytest.mark.parametrize("name", SERVERS)
 def test_server_follows_rotations(runtime, name):
     program, request = SERVERS[name]
+    if (runtime.kind, name) == ("gVisor", "php-fpm"):  # Debian's gVisor has no subreapers; see "Limited hosts" in LIMITS.md.
+        program = ["php-fpm8.2", "-n", "-F", "-y", "/srv/fpm.conf"]
     runtime.start(RESTART, program)
     wait_until("the server", lambda: {runtime.sh(request)} == runtime.site.stand.users())
     for _ in range(2):
@@ -111,7 +113,7 @@ def test_server_follows_rotations(runtime, name):
 
 
 def test_queue_worker_finishes_its_task_before_the_restart(runtime):
-    runtime.start(RESTART, ["sh", "-c", "python3 tasks.py worker; exit"])
+    runtime.start(RESTART, ["sh", "-c", f"{'exec' if runtime.kind == 'gVisor' else ''} python3 tasks.py worker; exit"])
     wait_until("the start", lambda: "celery@" in runtime.log())
     runtime.sh("python3 tasks.py enqueue")
     runtime.steps(1)
@@ -121,7 +123,8 @@ def test_queue_worker_finishes_its_task_before_the_restart(runtime):
     (runtime.dir / "go").touch()
     runtime.wait_for_only(new)
     runtime.sh("python3 tasks.py enqueue")
-    assert runtime.steps(4) == [f"{step} {user}" for user in (old, new) for step in ("begun", "finished")]
+    # The broker may deliver the first task again, because the worker's exit can precede its acknowledgement.
+    assert runtime.steps(4)[:4] == [f"{step} {user}" for user in (old, new) for step in ("begun", "finished")]
 
 
 def test_migration_runs_once(runtime):
