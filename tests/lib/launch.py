@@ -5,6 +5,7 @@ PYTHONPATH would also reach the Python programs that the script starts.
 """
 
 import configparser
+import os
 import runpy
 import signal
 import sys
@@ -21,6 +22,7 @@ def main() -> None:
     settings = configparser.ConfigParser()
     settings.read(TESTS / "pytest.ini")
     sys.path[:1] = [str(script.parent), *(str((TESTS / name).resolve()) for name in settings["pytest"]["pythonpath"].split())]
+    os.environ.pop("CI", None)  # The agent saves no login in CI.
     # Servers run in their own sessions, so the script must unwind to stop them.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     runpy.run_path(str(script), run_name="__main__")

@@ -3,6 +3,7 @@
 # Ends in "N passed, N failed, N skipped".
 set -u
 cd "$(dirname "$0")/../../.." || exit 1
+unset CI # The agent saves no login in CI.
 
 # These take longest, so they start first.
 LONGEST='test_(db_hosts|db_pool|notes|runner|http_limits|http_transport|histories|versions)'

@@ -989,7 +989,7 @@ static void state_without_secrets_has_no_digest_of_a_static_one(void **state)
 {
         struct world *w = *state;
 
-        w->config.hides_state_from_exec = true;
+        w->config.saves_no_secrets = true;
         start_with_state(w);
         publish_static(w, "{\"a\":1}");
         assert_false(has_saved_digest(w));
