@@ -13,6 +13,7 @@ from servers import wait_until
 NOTICE = "removed after reading, so a login after a reboot needs a new file"
 APPROLE = 'role_id_file_path = "@/role-id" secret_id_file_path'
 PASSWORD = 'username = "app" password_file_path'
+JWT = 'role = "app" path'
 
 
 @pytest.fixture
@@ -60,7 +61,8 @@ def test_removal_is_logged_once_with_the_setting_that_prevents_it(scene, file, m
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(("method", "keys"), [("approle", APPROLE), ("userpass", PASSWORD)], ids=["approle", "userpass"])
+@pytest.mark.parametrize(("method", "keys"), [("approle", APPROLE), ("userpass", PASSWORD), ("jwt", JWT)],
+                         ids=["approle", "userpass", "jwt"])
 def test_credential_on_a_disk_logs_in_after_a_reboot(scene, file, method, keys):
     deliver(scene, file, "made-up")
     agent = start(scene, file, method, keys)
@@ -69,6 +71,48 @@ def test_credential_on_a_disk_logs_in_after_a_reboot(scene, file, method, keys):
     shutil.rmtree(agent.state)
     start(scene, file, method, keys)
     assert scene.count(f"auth/{method}/login" + "/app" * (method == "userpass")) == 2
+
+
+@pytest.mark.parametrize("place", ["tmpfs", "CI", "compatibility mode"])
+def test_jwt_that_is_delivered_for_each_start_is_deleted(scene, file, place):
+    if place == "tmpfs":
+        file = scene.agent.dir / "jwt"
+    elif place == "CI":
+        scene.agent.env["CI"] = "true"
+    else:
+        scene.agent.words = ["agent"]
+    deliver(scene, file, "first.made-up.value")
+    agent = start(scene, file, "jwt", JWT)
+    assert not file.exists()
+    assert "is on a disk" not in agent.check().stdout
+
+
+def test_saved_jwt_outlives_a_file_that_an_earlier_release_removed(scene, file):
+    deliver(scene, file, "first.made-up.value")
+    start(scene, file, "jwt", f"remove_jwt_after_reading = true {JWT}")
+    scene.stop()
+    agent = start(scene, file, "jwt", JWT)
+    for _ in range(2):
+        assert scene.ask("POST", "relogin").status == 200
+    assert "to delete it, set remove_jwt_after_reading" in agent.check().stdout
+
+
+@pytest.mark.root
+def test_credential_stays_until_the_state_has_its_copy(scene, file):
+    state = scene.agent.state
+    state.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size=64k,mode=0700,uid={scene.agent.uid}", "tmpfs", state], check=True)
+    try:
+        (state / "filler").write_bytes(bytes(64 * 1024))
+        deliver(scene, file, "made-up")
+        start(scene, file, keys=f"remove_secret_id_file_after_reading = true {APPROLE}")
+        assert file.exists()
+        (state / "filler").unlink()
+        assert scene.ask("POST", "relogin").status == 200
+        wait_until("the removal", lambda: not file.exists())
+        scene.stop()
+    finally:
+        subprocess.run(["umount", "-l", state], check=True)
 
 
 def test_link_in_memory_does_not_get_a_password_on_a_disk_deleted(scene, file):
@@ -90,12 +134,6 @@ def test_saved_password_outlives_a_file_that_an_earlier_release_removed(scene, f
     assert advice in agent.check().stdout
     deliver(scene, file, "made-up")
     assert advice not in agent.check().stdout
-
-
-def test_jwt_is_removed_from_a_disk_by_default(scene, file):
-    deliver(scene, file, "first.made-up.value")
-    start(scene, file, "jwt", 'role = "app" path')
-    assert not file.exists()
 
 
 def test_compatibility_mode_removes_a_secret_id_from_a_disk(scene, file):
