@@ -108,7 +108,7 @@ def test_readers_share_a_lease_until_the_last_one_revokes_it(stand):
 
     for theirs, peer in ((lease, stand.app_peer), (configured, stand.stranger)):
         assert lease_call(stand, "renew", theirs, peer).json() == {"errors": ["lease not found"]}
-        assert lease_call(stand, "revoke", theirs, peer).status == 204
+        assert lease_call(stand, "revoke", theirs, peer).status == 403 and lives(stand, theirs)
     assert 3000 < lease_call(stand, "renew", configured, stand.app_peer).json()["lease_duration"] <= 3600
     assert lease_call(stand, "revoke", configured, stand.app_peer).status == 204
 
@@ -137,7 +137,7 @@ def test_unshared_lease_belongs_to_its_caller_and_keeps_its_token(stand):
     renewed = ok(stand, "PUT", f"sys/leases/renew/{first['lease_id']}", {"increment": 1800})
     assert (renewed["lease_id"], renewed["lease_duration"]) == (first["lease_id"], 1800)
     assert lease_call(stand, "lookup", first).json()["data"]["ttl"] <= 1800
-    assert lease_call(stand, "revoke", first, stand.app_peer).status == 204 and lives(stand, first)
+    assert lease_call(stand, "revoke", first, stand.app_peer).status == 403 and lives(stand, first)
     assert lease_call(stand, "revoke", first).status in (202, 204)
     wait_revoked(stand, first)
     assert lives(stand, second) and token_lives(stand, old_token)
