@@ -132,7 +132,7 @@ def test_check_warns_only_where_rules_restrict_or_grant_more_than_a_policy(agent
     cases = [
         (block(wide + narrow), 'path "kv/app/key" restricts path "kv/app/*", as in a Vault policy; if callers need create, update'),
         (block(wide + rule("kv/app/key", "delete")), 'path "kv/app/key" does not restrict path "kv/app/*"'),
-        (block(wide + narrow.replace("}", ' cache = "1m" }')), "does not restrict"),
+        (block(wide + narrow.replace("}", ' cache = "1m" }')), "if callers need create, update"),
         (block(wide + rule("kv/app/key", "read", "update")), "add create to the first"),
         (block(wide + rule("kv/other/key", "read")), None),
         (block(wide) + block(narrow, "q"), "add create, update to the first"),
@@ -159,7 +159,7 @@ def test_narrower_rule_restricts_until_it_gets_the_capability(agent, vault, moun
     settings = {"key": "", "same": 'cache = "1m"', "uncached": 'cache = "0s"', "shared": "share = true"}
     narrow = "".join(with_setting(rule(f"{mount}/{name}", "read"), setting) for name, setting in settings.items())
     start_with_printed_policy(agent, vault, mount, block(narrow + wide + rule(f"{mount}/adds", "delete")))
-    assert [write(name) for name in (*settings, "adds", "other")] == [403, 403, 204, 204, 204, 204]
+    assert [write(name) for name in (*settings, "adds", "other")] == [403, 403, 403, 403, 204, 204]
     assert proxied(agent, "GET", f"{mount}/key").status == 404 and " restricts " not in agent.log()
     agent.edit(rule(f"{mount}/key", "read")[:-2], rule(f"{mount}/key", "read", "update")[:-2])
     assert agent.ask("POST", "reload").status == 200 and write("key") == 204
