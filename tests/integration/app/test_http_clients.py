@@ -33,6 +33,9 @@ def test_agent_ports_check_the_host_only_where_configured_or_secrets_are_served(
             assert status_at(restricted, host, path=path) == 403
         for host in ("metrics.example:443", "localhost", f"127.0.0.1:{restricted}", "[::1]", socket.gethostname()):
             assert status_at(restricted, host, path=path) == 200
+    for address in ("192.0.2.7:8271", "[2001:db8::7]"):
+        assert (status_at(restricted, address, path="/metrics"), status_at(secrets, address)) == (200, 403)
+    assert status_at(restricted, "192.0.2.7.example", path="/metrics") == 403
     assert status_at(secrets, "proxy.example") == 403
     assert status_at(secrets, "localhost") == 200
     assert status_at(any_host, "localhost", "OPTIONS", "*") == 204
