@@ -73,6 +73,9 @@ static void reads_are_allowed_where_they_may_lead(void **state)
                 {"kv/creds/app", "kv/creds/app read\nkv/data/creds/app read\nkv/creds/data/app read", true},
                 {"kv/app/creds", "kv/app/creds read\nkv/data/app/creds read\nkv/app/data/creds read", false},
                 {"team/kv2/data/app", "team/kv2/data/app read", false},
+                {"secrets-gcp/key/app",
+                 "secrets-gcp/key/app read\nsecrets-gcp/data/key/app read\nsecrets-gcp/key/data/app read", true},
+                {"team-kv/app", "team-kv/app read\nteam-kv/data/app read", false},
                 {"kv/subkeys/app", "kv/subkeys/app read", false},
                 {"identity/oidc/token/app", "identity/oidc/token/app read", false},
         };

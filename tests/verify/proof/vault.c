@@ -6,6 +6,7 @@
 #include "agent/vault/vault_api.h"
 #include "agent/vault/vault_error.h"
 #include "agent/vault/vault_made.h"
+#include "agent/vault/vault_path.h"
 #include "agent/vault/write_rule.h"
 #include "common/clock.h"
 #include "common/http/client/http_client.h"
@@ -98,6 +99,16 @@ static void decide_write(void)
                                                   .mount_len = any(0, TEXT_MAX)});
 }
 
+static void read_path(void)
+{
+        vault_path_has(any_text(), any(0, UINT_MAX));
+        vault_path_ends_in(any_text(), any(0, UINT_MAX));
+        vault_path_begins_with(any_text(), any(0, UINT_MAX));
+        vault_path_kv(any_text());
+        vault_path_kv_mount_len(any_text());
+        vault_path_generates(any_text(), any_flag());
+}
+
 static void with_lists(void)
 {
         list_len = any(0, LIST_MAX);
@@ -127,6 +138,8 @@ int main(void)
                 with_lists();
         else if (any_flag())
                 decide_write();
+        else if (any_flag())
+                read_path();
         else
                 with_bodies();
         return 0;

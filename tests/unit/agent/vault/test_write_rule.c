@@ -115,10 +115,19 @@ static void spelling_shows_a_stored_secret(void **state)
 
 static void spelling_shows_a_setting(void **state)
 {
-        static const char *const paths[] = {"pki/roles/web",      "team/ca/roles/web",        "pki/roles/issue",
-                                            "pki_int/issuer/a",   "transit/keys/sign/rotate", "aws/config/root",
-                                            "db/rotate-role/app", "auth/approle/role/app",    "sys/policies/acl/app",
-                                            "sys/leases/revoke"};
+        static const char *const paths[] = {"pki/roles/web",
+                                            "team/ca/roles/web",
+                                            "pki/roles/issue",
+                                            "pki_int/issuer/a",
+                                            "transit/keys/sign/rotate",
+                                            "aws/config/root",
+                                            "db/rotate-role/app",
+                                            "auth/approle/role/app",
+                                            "sys/policies/acl/app",
+                                            "sys/leases/revoke",
+                                            "sys/leases/revoke-prefix/database/creds/app",
+                                            "sys/leases/revoke/database/creds/app/id",
+                                            "sys/revoke-force/aws/sts/app"};
 
         (void)state;
         check_spellings(paths, array_len(paths), VALUE, SETTING);
