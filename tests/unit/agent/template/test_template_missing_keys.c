@@ -126,6 +126,10 @@ static void printed_key_is_named_with_its_place_and_path(void **state)
                 "{{ sprig_dict `port` (sprig_float64 $d.x) | toJSON }}",
                 "{{ sprig_toDecimal $d.x }}",
                 "{{ sprig_toString $d.x | sprig_atoi }}",
+                "{{ range split `,` (print $d.x) }}server {{ . }};{{ end }}",
+                "{{ $d.x | sprig_toString | sprig_splitList `,` | toJSON }}",
+                "{{ $d.x | toJSON | parseJSON | toYAML }}",
+                "{{ sprig_coalesce $d.x (env `UNSET`) }}",
         };
 
         (void)state;
@@ -135,6 +139,7 @@ static void printed_key_is_named_with_its_place_and_path(void **state)
 
                 reports(bodies[i], expected);
         }
+        ends("{{ sprig_pluck `x` $d | sprig_first | sprig_quote }}", -ENOKEY, NULL, NULL);
         reports("{{ index $d `a-b` }}", "t:2:4: index $d `a-b` is missing in kv/a");
         reports("{{ (splitToMap `,` `=` `a=1`).b }}", "t:2:4: (splitToMap `,` `=...` `a=...`).b is missing");
         reports("{{ .Data.p }}{{ $.Data.p }}", "t:2:4: .Data.p is missing; t:2:17: $.Data.p is missing");
@@ -161,6 +166,11 @@ static void tests_and_defaults_report_nothing(void **state)
                 "{{ if gt (sprig_int $d.x) 0 }}a{{ end }}{{ sprig_int $d.x | sprig_default 1 }}",
                 "{{ or (sprig_int $d.x) 1 }}{{ or $d.x 0 | sprig_int }}{{ env `UNSET` | sprig_int }}",
                 "{{ sprig_add1 $d.x }}{{ sprig_int $d.x | add 1 }}{{ sprig_max 1 $d.x }}{{ sprig_int $d.null }}",
+                "{{ range split `,` (or $d.x ``) }}{{ . }}{{ end }}{{ range split `,` (env `UNSET`) }}{{ . }}{{ end }}",
+                "{{ or (toJSON $d.x | parseJSON) `a` }}{{ regexMatch `^a` (print $d.x) }}",
+                "{{ (sprig_dict `a` (print $d.x) `b` `c`).b }}{{ sprig_list (print $d.x) `b` | sprig_last }}",
+                "{{ sprig_pluck `x` $d | sprig_first | sprig_default `a` }}",
+                "{{ sprig_list | sprig_first | toJSON }}{{ sprig_list | sprig_last | sprig_quote }}",
                 "{{ toJSON $d.null }}",
                 "{{ (optionalSecret `kv/none`).Data.data.x | toJSON }}",
         };
@@ -260,8 +270,12 @@ static void error_gives_an_example_of_a_default(void **state)
 
 static void null_fails_only_as_a_placeholder(void **state)
 {
-        static const char *const failing[] = {"{{ $d.null }}", "{{ printf `%s` $d.null | base64Encode }}",
-                                              "{{ urlquery $d.null }}", "{{ print (index $d `null`) }}",
+        static const char *const failing[] = {"{{ $d.null }}",
+                                              "{{ printf `%s` $d.null | base64Encode }}",
+                                              "{{ urlquery $d.null }}",
+                                              "{{ sprig_list | sprig_first }}",
+                                              "{{ sprig_coalesce `` }}",
+                                              "{{ print (index $d `null`) }}",
                                               "{{ (optionalSecret `kv/none`).Data.data.x }}"};
         static const char *const passing[] = {"{{ sprig_dict `a` $d.null | toYAML }}", "{{ or $d.null `a` }}",
                                               "{{ range $k, $v := $d }}{{ $k }}={{ $v }}{{ print $v }}{{ end }}",
