@@ -239,7 +239,7 @@ def test_member_of_a_group_that_may_write_stays_a_reader(site):
 @pytest.mark.parametrize("site", ["unprivileged"], indirect=True)
 def test_group_that_cannot_be_kept_passes_on_no_access(site):
     """The agent overwrites its own file, and the backup admits no group. A setgid directory or a default ACL chooses the readers."""
-    cases = {"plain": Case("u::6 g::4 o::0", "foreign"), "public": Case("u::6 g::4 o::4", " ".join(site.people)),
+    cases = {"plain": Case("u::6 g::4 o::0", "foreign"), "public": Case("u::6 g::4 o::4", "foreign"),
              "private": TEMPLATES["private"], "default": TEMPLATES["default"],
              "named": Case(f"u::6 g::0 g:{site.agent.uid}:4 m::4 o::0", "colleague"),
              "banned": Case(f"u::6 g::4 g:{site.agent.uid}:0 m::4 o::0", "foreign"), "setgid": Case("u::6 g::4 o::0", "guest")}
@@ -249,7 +249,7 @@ def test_group_that_cannot_be_kept_passes_on_no_access(site):
     (site.top / "setgid").chmod(0o2755)
     configured = site.template(site.file("configured", Case("u::6 g::4 o::0", "", gid=FOREIGN)), f'group = "{STAFF}"')
     site.start(*expected, configured)
-    overwritten = {site.top / name / "out": "" for name in ("plain", "banned")}
+    overwritten = {site.top / name / "out": "" for name in ("plain", "public", "banned")}
     site.assert_readers(expected | backups(expected | overwritten) | {configured: "staff banned"})
     site.agent.wait_log(f"{site.top}/setgid/out: the agent may not keep the file's group, {FOREIGN}")
     assert "public/out: the agent may not" not in site.agent.log()
