@@ -386,7 +386,7 @@ def test_default_is_not_stored_while_the_mount_is_missing(s):
 def test_version_of_a_secret_needs_kv_version_2(s):
     kv = s.mount("kv", "kv")
     s.put(f"{kv}/app", {"p": "one"})
-    s.configure(s.secret("out", f"{kv}/app?version=1") + s.secret("newest", f"{kv}/app"))
+    s.configure(s.secret("out", f"{kv}/app?version=1") + s.secret("newest", f"{kv}/app?version=0"))
     s.start()
     s.expect("newest", "one")
     s.until("a verdict", lambda: s.read("out") or "keeps no versions" in s.read("log"))
