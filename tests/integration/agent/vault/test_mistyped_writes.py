@@ -129,6 +129,7 @@ def test_spelling_of_a_call_gives_a_warning_and_no_rule(site, call):
 def test_template_that_stores_a_value_gets_no_rule_and_no_warning(site, path):
     site.configure(template(site, f'secret "{path}" "version=1" "a=b"'))
     assert "overwrite" not in site.agent.check().stdout
+    assert f"no rule for a template's write to {path}: " in site.agent.command("policy", f"-config={site.agent.config_file}").stdout
     printed = site.printed_policy()
     assert f'# No rule for "{path}": ' in printed and f'path "{path.split("/")[0]}' not in printed
 
