@@ -105,7 +105,7 @@ static void read_path(void)
         vault_path_ends_in(any_text(), any(0, UINT_MAX));
         vault_path_begins_with(any_text(), any(0, UINT_MAX));
         vault_path_kv(any_text());
-        vault_path_kv_mount_len(any_text());
+        vault_path_after_kv_mount(any_text());
         vault_path_generates(any_text(), any_flag());
 }
 
