@@ -52,6 +52,10 @@ jobs:
             https://github.com/mamba-org/micromamba-releases/releases/download/2.0.5-0/micromamba-linux-64
           echo "cdf5a2e18d213617b6c5c32d8763b4e8fc05f8173b4f4017997683cb984357eb  /usr/local/bin/micromamba" | sha256sum -c
           chmod 0755 /usr/local/bin/micromamba
+      # Debian 12's Go, Java and Maven are too old for the libraries. The links keep the environment's other programs out of PATH.
+      - run: |
+          micromamba create -q -y -p /opt/toolchains --override-channels -c conda-forge go-nocgo=1.27 openjdk=25 maven=3.10
+          for program in go java javac keytool mvn; do ln -s "/opt/toolchains/bin/$program" /usr/local/bin; done
       - run: git config --system --add safe.directory "$PWD" && .ci/${{ matrix.command }}
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         if: ${{ failure() || cancelled() }}

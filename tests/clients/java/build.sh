@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs a JDK and Maven if they are missing, then builds the library and the test application in build/java, unless nothing has
-# changed. Arguments go to Maven for the latter: -Dboot.version=VERSION selects another Spring Boot, and with it another HikariCP.
+# Builds the library and the test application in build/java, unless nothing has changed. This needs Java 25 and Maven 3.10.
+# Arguments go to Maven for the latter: -Dboot.version=VERSION selects another Spring Boot, and with it another HikariCP.
 set -eu
 cd "$(dirname "$0")/../../.."
 
@@ -9,8 +9,7 @@ mkdir -p build/java
 exec 9>build/java/lock
 flock 9
 
-command -v javac >/dev/null || systemd/apt-install.sh default-jdk-headless
-command -v mvn >/dev/null || systemd/apt-install.sh maven
+command -v mvn >/dev/null || { echo "$0: mvn is not in PATH; install Java 25 and Maven 3.10" >&2; exit 1; }
 
 # The tests depend on the Makefile's version, so the library must have the same.
 version=$(sed -n 's/^VERSION := //p' Makefile)

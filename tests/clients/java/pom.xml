@@ -8,9 +8,9 @@
   <version>0</version>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <boot.version>3.5.16</boot.version>
+    <boot.version>4.2.1</boot.version>
     <top>${project.basedir}/../../..</top>
   </properties>
 

@@ -20,23 +20,12 @@ MANUAL = (TOP / "docs/CLIENTS.md").read_text()
 PYTHON = "3.9.0"
 POOL_PYTHON = "3.10.0"  # psycopg_pool and Django's pool need it.
 REQUIREMENTS = {PYTHON: HERE / "requirements.txt", POOL_PYTHON: HERE / "requirements-pool.txt"}
-JAVA = "17.0.3"
+JAVA = "25.0.2"
 HIKARI = "6.2.0"
-BOOT = "3.2.0"
-BOOT_WITHOUT_OVERRIDE = "3.5.0"
-GO = "1.23.0"
-LKPGX_GO = "1.25.1"
-PGX = "5.13.0"
-GO_MODULES = {GO: ["github.com/go-sql-driver/mysql@v1.9.3", "github.com/jackc/pgx/v5@v5.7.6"],
-              LKPGX_GO: ["github.com/go-sql-driver/mysql@v1.9.3", f"github.com/jackc/pgx/v5@v{PGX}"]}
-
-# The shared driver imports lkpgx, which the oldest Go cannot build. This package takes its place, and is never called.
-LKPGX_STUB = """package lkpgx
-
-import "github.com/jackc/pgx/v5/pgxpool"
-
-func New(...any) (*struct{ *pgxpool.Pool }, error) { panic("lkpgx needs a newer Go") }
-"""
+BOOT = "3.5.5"  # This is the first release for Java 25.
+GO = "1.27.0"
+PGX = "5.14.1"
+GO_MODULES = ["github.com/go-sql-driver/mysql@v1.9.3", f"github.com/jackc/pgx/v5@v{PGX}"]
 
 
 def run(*command: str | Path, cwd: Path = BUILD, **env: str) -> str:
@@ -89,9 +78,6 @@ def python(version: str) -> Path:
 
 def maven(directory: Path, *arguments: str) -> None:
     """Maven runs on the system's JDK, which trusts the system's CAs. It compiles for the release that each POM names."""
-    for program, package in (("javac", "default-jdk-headless"), ("mvn", "maven")):
-        if not shutil.which(program):
-            run(TOP / "systemd/apt-install.sh", package)
     run("mvn", "--batch-mode", "--quiet", f"-Dmaven.repo.local={BUILD}/repository", "-f", directory, *arguments,
         MAVEN_OPTS=" ".join([*JAVA_OPTIONS, os.environ.get("MAVEN_OPTS", "")]))
 
@@ -119,23 +105,16 @@ def java(boot: str, hikari: str | None) -> tuple[str, ...]:
 
 
 @functools.cache
-def go(version: str) -> Path:
+def go() -> Path:
     """Build the driver in a module of its own, with a copy of the library, and return the program."""
-    directory = empty_directory(f"go-{version}")
+    directory = empty_directory("go")
     shutil.copytree(TOP / "tests/clients/go/driver", directory, dirs_exist_ok=True)
     shutil.copytree(TOP / "common/client/go", directory / "third_party/leasekeeper")
-    if version == GO:
-        (directory / "lkpgx").mkdir()
-        (directory / "lkpgx/stub.go").write_text(LKPGX_STUB)
-        for source in directory.glob("*.go"):
-            source.write_text(source.read_text().replace('"leasekeeper/lkpgx"', '"application/lkpgx"'))
-    # GOTOOLCHAIN=local stops Go from switching to a newer release.
-    tool = functools.partial(run, toolchain("go-nocgo", version) / "bin/go", cwd=directory, GOROOT="", GOTOOLCHAIN="local",
-                             GOWORK="off", CGO_ENABLED="0", GOGC="400", GOFLAGS="-buildvcs=false -modcacherw",
+    tool = functools.partial(run, TOP / "tests/lib/install/go.sh", cwd=directory, GO_RELEASE=GO,
                              GOCACHE=str(BUILD / "go-cache"), GOMODCACHE=str(BUILD / "go-modules"))
     tool("mod", "init", "application")
-    tool("mod", "edit", *from_manual(r"go mod edit (.*)").split(), *(f"-require={module}" for module in GO_MODULES[version]))
+    tool("mod", "edit", *from_manual(r"go mod edit (.*)").split(), *(f"-require={module}" for module in GO_MODULES))
     tool("mod", "tidy")
-    assert set(GO_MODULES[version]) <= set(tool("list", "-deps", "-f", "{{with .Module}}{{.Path}}@{{.Version}}{{end}}").split())
+    assert set(GO_MODULES) <= set(tool("list", "-deps", "-f", "{{with .Module}}{{.Path}}@{{.Version}}{{end}}").split())
     tool("build", "-gcflags=all=-N -l -dwarf=false", "-o", "driver")
     return directory / "driver"

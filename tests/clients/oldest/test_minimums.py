@@ -30,11 +30,9 @@ def is_release_of(pin, minimum):
     ("psycopg_pool {}", PSYCOPG_POOL),
     ("needs Java {}", setups.JAVA),
     ("HikariCP {} or later", setups.HIKARI),
-    (r"but {} to \S+ select HikariCP", setups.BOOT),
-    (r"Spring Boot {} and \S+ need nothing more", setups.BOOT_WITHOUT_OVERRIDE),
+    ("Spring Boot {} or later", setups.BOOT),
     ("`leasekeeper` needs Go {}", setups.GO),
-    ("Go {} and pgx", setups.LKPGX_GO),
-    ("and pgx {}", setups.PGX),
+    ("also needs pgx {}", setups.PGX),
 ])
 def test_pin_is_the_minimum_of_the_manual(words, pin):
     assert is_release_of(pin, setups.from_manual(words.format(VERSION)))
@@ -48,7 +46,7 @@ def test_pin_is_the_minimum_of_the_manual(words, pin):
     ("python/pyproject.toml", "psycopg-pool>=", PSYCOPG_POOL),
     ("java/pom.xml", "<maven.compiler.release>", setups.JAVA),
     ("go/go.mod", "go ", setups.GO),
-    ("go/lkpgx/go.mod", "go ", setups.LKPGX_GO),
+    ("go/lkpgx/go.mod", "go ", setups.GO),
     ("go/lkpgx/go.mod", "pgx/v5 v", setups.PGX),
 ])
 def test_pin_is_the_minimum_of_the_manifest(manifest, prefix, pin):

@@ -40,8 +40,8 @@ DRIVERS = {
     "python-psycopg-pool-async": (POSTGRESQL, python(setups.POOL_PYTHON, "psycopg", "async")),
     "java-hikari": (POSTGRESQL + MYSQL, hikari("mariadb")),
     "java-hikari-connectorj": (MYSQL, hikari("mysql")),
-    "go-sql": (POSTGRESQL + MYSQL, lambda: [setups.go(setups.GO), "sql"]),
-    "go-pgxpool": (POSTGRESQL, lambda: [setups.go(setups.LKPGX_GO), "pgxpool"]),
+    "go-sql": (POSTGRESQL + MYSQL, lambda: [setups.go(), "sql"]),
+    "go-pgxpool": (POSTGRESQL, lambda: [setups.go(), "pgxpool"]),
 }
 
 
@@ -104,9 +104,8 @@ def test_pool_rotates_and_recovers_from_a_revocation(name, pool, sessions):
     assert "Traceback" not in program.log.read_text() and "Exception in thread" not in program.log.read_text()
 
 
-@pytest.mark.parametrize("boot", [setups.BOOT, setups.BOOT_WITHOUT_OVERRIDE])
-def test_java_spring_boot_bean_rotates_and_recovers_from_a_revocation(pool, boot):
-    command = setups.java(boot, setups.from_manual(r"<hikaricp\.version>([\d.]+)<") if boot == setups.BOOT else None)
+def test_java_spring_boot_bean_rotates_and_recovers_from_a_revocation(pool):
+    command = setups.java(setups.BOOT, None)
     pool.start_agent()
     with contextlib.closing(Jvm(pool.agent.dir / "driver.log", pool.socket, java=command)) as java:
         java("spring", f"--spring.datasource.url={jdbc_url(pool)}", "--spring.datasource.hikari.maximum-pool-size=2")

@@ -40,10 +40,10 @@ def test_configuration(scratch, name, agent):
 
 @no_sanitizer("it runs the unit test of the normal build")
 def test_generated_calls_give_the_results_of_go(tmp_path):
-    """COMPAT_SEED selects other calls."""
+    """COMPAT_SEED selects other calls. The Go release is the one that TEMPLATES.md names, because it decides the Unicode tables."""
     with (tmp_path / "cases.json").open("w") as file:
         subprocess.run([f"{TOP}/tests/lib/install/go.sh", "run", ".", "cases", os.environ.get("COMPAT_SEED", "1"), "60000"],
-                       stdout=file, check=True, cwd=Path(__file__).parent / "go")
+                       stdout=file, check=True, cwd=Path(__file__).parent / "go", env={**os.environ, "GO_RELEASE": "1.26.3"})
     run = subprocess.run(["make", "-C", TOP, "unit", "ONLY=unit/test_template_functions"], check=False,
                          env={**os.environ, "FUNCTION_CASES": file.name}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     assert run.returncode == 0, run.stdout.decode(errors="replace")[-20000:]

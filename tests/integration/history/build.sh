@@ -3,11 +3,10 @@
 set -eu
 cd "$(dirname "$0")/../../.."
 
-command -v go >/dev/null || systemd/apt-install.sh golang-go
+go=$PWD/tests/lib/install/go.sh
 out=$PWD/build/history
 mkdir -p "$out"
 cd tests/integration/history/checker
-export GOTOOLCHAIN=local GOFLAGS=-buildvcs=false
-go vet .
-go test .
-go build -trimpath -o "$out/checker" .
+"$go" vet .
+"$go" test .
+"$go" build -o "$out/checker" .

@@ -143,7 +143,7 @@ def test_hvac_example_works_with_the_rules_of_its_recipe(stand):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("micromamba"), reason="needs micromamba, which installs Go")
+@pytest.mark.skipif(not shutil.which("go"), reason="needs Go 1.27")
 def test_go_api_and_its_lifetime_watcher(stand):
     program = Path(TOP, "build/go-proxy-client")
     go(Path(TOP, "tests/clients/vault-api"), "build", "-o", str(program), "./proxy")

@@ -1,6 +1,6 @@
 """Lints the Go, Java and JavaScript files that exempt.txt does not list, and the GitHub workflows.
 
-These linters come from conda-forge and Maven Central. They are a suite of their own, so that `make lint` needs neither.
+These linters need Go, Maven and micromamba. They are a suite of their own, so that `make lint` needs none of these.
 """
 
 import os
@@ -47,8 +47,7 @@ def staticcheck() -> str:
 
 
 def checkstyle() -> str:
-    if not shutil.which("mvn"):
-        subprocess.run([TOP / "systemd/apt-install.sh", "maven"], check=True)
+    assert shutil.which("mvn"), "mvn is not in PATH; install Java 25 and Maven 3.10"
     return findings("mvn", "--batch-mode", "--no-transfer-progress", "-f", Path(__file__).with_name("pom.xml"),
                     f"-Dmaven.repo.local={TOP}/build/java/repository", f"-Dtop={Path.cwd()}",
                     f"-Dcheckstyle.includes={','.join(new_files('.java'))}", "checkstyle:check")
@@ -84,7 +83,7 @@ def test_the_tree_is_clean(linter, monkeypatch):
 def test_a_fault_in_a_new_file_is_reported(linter, monkeypatch, tmp_path):
     name, content, expected = FAULTS[linter]
     monkeypatch.chdir(tmp_path)
-    for path, text in {name: content, "tests/go.mod": "module a\ngo 1.23\n", "tests/verify/lint/exempt.txt": ""}.items():
+    for path, text in {name: content, "tests/go.mod": "module a\ngo 1.27\n", "tests/verify/lint/exempt.txt": ""}.items():
         Path(path).parent.mkdir(parents=True, exist_ok=True)
         Path(path).write_text(text)
     assert expected in linter()

@@ -5,6 +5,8 @@
 //
 // The cases have the format of tests/data/templates/_functions.json. They cover every code point and every Unicode class,
 // and COUNT random calls of regular expressions, arithmetic, dates and URLs.
+//
+// Use the Go release and the libraries that go.mod names, and not the latest ones, because they decide the results.
 package main
 
 import (
