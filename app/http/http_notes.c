@@ -36,7 +36,8 @@ char *http_notes_text_fault(const char *text, size_t len)
                           NOTE_TEXT_CHARS_MAX);
 }
 
-bool http_notes_is_key(const char *key)
+/* A key has 1 to 64 printable ASCII characters. */
+static bool is_key(const char *key)
 {
         size_t len = strlen(key);
 
@@ -226,7 +227,7 @@ static int read_add(struct exchange *x, json_t **ret_body, char **ret_fault)
                 *ret_fault = mem_strdup("The body must be application/json, in UTF-8 and without a Content-Encoding.");
                 return 415;
         }
-        if (key && !http_notes_is_key(key)) {
+        if (key && !is_key(key)) {
                 *ret_fault = mem_strdup("The Idempotency-Key must have 1 to 64 printable ASCII characters.");
                 return 400;
         }

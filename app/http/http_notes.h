@@ -16,7 +16,6 @@ void http_notes_add(struct exchange *x);
 #define PROBLEM_KEY_REUSED      "urn:leasekeeper:problem:key-reused"
 
 char *http_notes_text_fault(const char *text, size_t len); /* New, for people: why it cannot be a note. NULL if it can. */
-bool http_notes_is_key(const char *key);                         /* 1..64 printable ASCII characters */
 void http_notes_refuse(struct exchange *x, const struct notes_result *r); /* every outcome but OK and CREATED */
 
 #endif

@@ -103,7 +103,7 @@ def test_the_form_needs_its_token_and_its_cookie(stand, app):
     assert app.ask("POST", "/notes", urlencode({"text": "x"}), {**kind, "Cookie": cookie}).status in (400, 403)
     assert stand.table() == []
     answer = app.ask("POST", "/notes", good, {**kind, "Cookie": cookie})
-    assert (answer.status, answer.headers["location"]) == (303, "/")
+    assert (answer.status, answer.headers["location"]) == (303, f"/#note-{app.notes()[0]['id']}")
     assert stand.table() == ["by the form & more"]
 
 
