@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"sync/atomic"
 
 	"leasekeeper/internal/agent"
 	"leasekeeper/internal/rotation"
@@ -59,7 +60,8 @@ type Connector struct {
 	driver  driver.Driver
 	rotator *rotation.Rotator
 
-	isPostgreSQL bool
+	isPostgreSQL      bool // The driver is known to be one for PostgreSQL.
+	hasSeenPostgreSQL atomic.Bool
 }
 
 // Connector is like [Client.OpenDB] for a driver that is configured in code. The function base returns the driver's own
@@ -73,7 +75,7 @@ func (c *Client) Connector(ctx context.Context, name string,
 	}
 	connector := &Connector{base: base, driver: sample.Driver()}
 	test := func(ctx context.Context, user, password string) error {
-		inner, err := connector.login(ctx, user, password)
+		inner, _, err := connector.login(ctx, user, password)
 		if err == nil {
 			inner.Close()
 		}
@@ -109,26 +111,47 @@ func (c *Connector) Close() error {
 	return nil
 }
 
-func (c *Connector) login(ctx context.Context, user, password string) (driverConn, error) {
+// login also returns the argument for Session.Identify.
+func (c *Connector) login(ctx context.Context, user, password string) (inner driverConn, identity string, err error) {
 	base, err := c.base(user, password)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	plain, err := base.Connect(ctx)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	inner, ok := plain.(driverConn)
 	if ok {
-		_, err = inner.ExecContext(ctx, "SELECT 1", nil)
+		identity, err = c.identify(ctx, inner)
 	} else {
 		err = fmt.Errorf("leasekeeper: %T lacks the context methods or ResetSession of database/sql/driver; upgrade the driver", plain)
 	}
 	if err != nil {
 		plain.Close()
-		return nil, err
+		return nil, "", err
 	}
-	return inner, nil
+	return inner, identity, nil
+}
+
+// identify runs the query that each login needs. A driver that wraps another one, as for tracing, may lead to any kind of server.
+func (c *Connector) identify(ctx context.Context, inner driverConn) (string, error) {
+	queries := []string{rotation.MySQLIdentity, rotation.PostgreSQLIdentity}
+	if c.isPostgreSQL || c.hasSeenPostgreSQL.Load() {
+		queries = queries[1:]
+	}
+	for _, query := range queries {
+		identity, err := firstValue(ctx, inner, query)
+		if err == nil {
+			c.hasSeenPostgreSQL.Store(query == rotation.PostgreSQLIdentity)
+			return identity, nil
+		}
+		if rotation.EndsLogin(err) {
+			return "", err
+		}
+	}
+	_, err := inner.ExecContext(ctx, "SELECT 1", nil)
+	return "", err
 }
 
 // Unwrap returns the driver's own connection for the argument that [sql.Conn.Raw] passes to its function.

@@ -27,11 +27,32 @@ func (t lossTracer) TraceAcquireStart(ctx context.Context, pool *pgxpool.Pool, _
 	}
 	err := t.owner.rotator.TakeLoss()
 	if err == nil {
+		err = t.owner.checkHolders(ctx)
+	}
+	if err == nil {
 		return ctx
 	}
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	return failedContext{ended, err}
+}
+
+// checkHolders asks the server about the retired connections that hold a lock, and returns the error for the checkout.
+// It borrows a connection of its own, because a tracer cannot fail a checkout that already has one.
+func (p *Pool) checkHolders(ctx context.Context) error {
+	holders := p.rotator.DueHolders()
+	if len(holders) == 0 {
+		return nil
+	}
+	conn, err := p.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	if c := connectionOf(conn.Conn()); c != nil {
+		c.session.FindEnded(ctx, holders, queryValue(conn.Conn().PgConn()))
+	}
+	conn.Release()
+	return p.rotator.TakeLoss()
 }
 
 func (lossTracer) TraceAcquireEnd(context.Context, *pgxpool.Pool, pgxpool.TraceAcquireEndData) {}

@@ -28,6 +28,7 @@ public final class PoolDriver {
     private final AtomicLong commits = new AtomicLong();
     private final AtomicLong failures = new AtomicLong();
     private final AtomicReference<String> firstError = new AtomicReference<>("");
+    private final boolean clearsWarnings;
     private volatile boolean stopping;
 
     private PoolDriver(String mysqlScheme, String[] settings) {
@@ -36,6 +37,7 @@ public final class PoolDriver {
             String[] parts = setting.split("=", 2);
             keys.put(parts[0], parts[1]);
         }
+        clearsWarnings = keys.containsKey("clears_warnings");
         HikariConfig config = new HikariConfig();
         config.setJdbcUrl(url(keys.get("server").equals("mysql") ? mysqlScheme : "postgresql", keys));
         config.setMaximumPoolSize(Integer.parseInt(keys.get("size")));
@@ -96,7 +98,12 @@ public final class PoolDriver {
                 Commands.query(transactions.get(args[0]), "SELECT 1");
             }
             case "run" -> {
-                return Commands.query(transactions.get(args[0]), args[1]);
+                Connection connection = transactions.get(args[0]);
+                String value = Commands.query(connection, args[1]);
+                if (clearsWarnings) {
+                    connection.clearWarnings();
+                }
+                return value;
             }
             case "commit" -> {
                 try (Connection connection = transactions.remove(args[0])) {
