@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -92,7 +93,8 @@ def agent(scratch, hashicorp_vault, vault):
 def test_spring_reads_kv_renews_its_lease_and_revokes_it_at_shutdown(classpath, postgresql, agent, login):
     assert "127.0.0.1:8100" in recipe("properties")
     (agent.dir / "application.properties").write_text(recipe("properties").replace("127.0.0.1:8100", agent.proxy_address))
-    command = ["setpriv", "--pdeathsig", "KILL", "java", *JAVA_OPTIONS, "-cp", classpath, "example.Billing", *login, *EARLY_RENEWAL,
+    java = shutil.which("java")  # The PATH of base_env() may lead to an older one.
+    command = ["setpriv", "--pdeathsig", "KILL", java, *JAVA_OPTIONS, "-cp", classpath, "example.Billing", *login, *EARLY_RENEWAL,
                "--spring.profiles.active=production", f"--spring.datasource.url=jdbc:postgresql://127.0.0.1:{postgresql.port}/billing"]
     with (agent.dir / "spring.log").open("w") as log:
         spring = subprocess.Popen(command, cwd=agent.dir, env=daemons.base_env(), stdin=subprocess.PIPE, stdout=log, stderr=log)
