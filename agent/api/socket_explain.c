@@ -90,6 +90,36 @@ static char *explain_entry(struct socket_report *r, const struct store_secret *s
         return json_write(entry, false);
 }
 
+static bool has_path_of(const json_t *leaving, const json_t *names)
+{
+        const json_t *same_path = json_object_get(leaving, "same_path");
+
+        for (size_t i = 0; i < json_array_size(same_path); i++)
+                for (size_t k = 0; k < json_array_size(names); k++)
+                        if (json_equal(json_array_get(same_path, i), json_array_get(names, k)))
+                                return true;
+        return false;
+}
+
+/* Adds the removed secrets that still have leases. With `only`, it adds those that had the path of one of these secrets. */
+static void add_leaving(struct socket_report *r, const json_t *only)
+{
+        const struct output_context *ctx = &r->call.o->ctx;
+        cleanup_json json_t *status = ctx->control->status(~(unsigned)API_STATUS_LEAVING, ctx->agent);
+        cleanup_json json_t *list = json_array();
+        cleanup_free char *text = NULL;
+        json_t *leaving;
+        size_t i;
+
+        json_array_foreach (json_object_get(status, "leaving_secrets"), i, leaving)
+                if (!only || has_path_of(leaving, only))
+                        json_array_append(list, leaving);
+        if (json_array_size(list) == 0)
+                return;
+        text = json_write(list, false);
+        buf_printf(&r->body, ",\"leaving_secrets\":%s", text);
+}
+
 static bool last_piece(struct socket_report *r)
 {
         if (r->view.peer)
@@ -113,6 +143,7 @@ static bool piece_of_all(struct socket_report *r)
         proxies = explain_proxies(r->call.o->ctx.config, r->view.peer ? &r->view : NULL);
         text = json_write(proxies, false);
         buf_printf(&r->body, "],\"proxies\":%s", text);
+        add_leaving(r, NULL);
         return last_piece(r);
 }
 
@@ -133,6 +164,8 @@ static void answer(const struct socket_call *call, const json_t *only, struct pe
 
                 buf_printf(&r->body, "%s%c", entry, i + 1 < json_array_size(only) ? ',' : ']');
         }
+        if (only)
+                add_leaving(r, only);
         socket_report_start(r);
 }
 

@@ -42,6 +42,7 @@ struct store {
         struct consumers *consumers;
         json_t *holds; /* snapshot key -> {holder: true} */
         json_t *unconfirmed; /* secret name -> snapshot; see holds_note_unconfirmed() */
+        json_t *withdrawn;   /* The same for holds_note_withdrawn(). */
         size_t watchers;
         struct subscriber *subscribers;
         size_t subscribers_len;

@@ -64,7 +64,7 @@ static void certificate_is_looked_up_hourly_by_default(void **state)
         configure(LEAF);
         before = world_all_requests();
         world_run_for(100 * 3600);
-        assert_in_range(world_all_requests() - before, 99, 101);
+        assert_in_range(world_all_requests() - before, 198, 202);
         assert_revocation_is_noticed_within(3601);
         (void)state;
 }
@@ -113,14 +113,14 @@ static void lookup_without_a_result_is_logged_only_with_verify(void **state)
         (void)state;
 }
 
-static void verify_costs_one_request_in_each_interval(void **state)
+static void verify_costs_two_requests_in_each_interval(void **state)
 {
         unsigned before;
 
         configure(VERIFIED_LEAF);
         before = world_all_requests();
         world_run_for(1000);
-        assert_in_range(world_all_requests() - before, 99, 101);
+        assert_in_range(world_all_requests() - before, 198, 202);
         assert_revocation_is_noticed_within(11);
         pki.leaf[2].is_revoked = true;
         world_run_for(11);
@@ -332,6 +332,78 @@ static void status_omits_a_serial_number_with_a_nul(void **state)
         (void)state;
 }
 
+static void certificate_of_a_revoked_intermediate_is_replaced(void **state)
+{
+        configure(VERIFIED_LEAF);
+        pki.default_issuer = world_pki_add_issuer(1e8);
+        world_run_for(100);
+        assert_file("out", "01");
+        pki.issuer[1].is_revoked = true;
+        world_at(PKI_ISSUE)->status = 500;
+        assert_health_becomes("degraded");
+        assert_file("out", "01");
+        world_at(PKI_ISSUE)->status = 0;
+        world_run_for(30);
+        assert_file("out", "02");
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void revoked_issuer_is_also_noticed_long_after_a_restart(void **state)
+{
+        configure(VERIFIED_LEAF);
+        restart();
+        world_run_for(100);
+        pki.default_issuer = world_pki_add_issuer(1e8);
+        pki.issuer[1].is_revoked = true;
+        assert_health_becomes("ok");
+        assert_file("out", "02");
+        (void)state;
+}
+
+static void certificate_of_a_revoked_root_stays_until_rotate(void **state)
+{
+        unsigned root = pki.default_issuer = world_pki_add_root();
+
+        configure(VERIFIED_LEAF);
+        pki.default_issuer = world_pki_add_root();
+        assert_health_becomes("ok");
+        pki.issuer[root].is_revoked = true;
+        assert_health_becomes("degraded");
+        world_run_for(1000);
+        assert_file("out", "01");
+        assert_string_equal(health(), "degraded");
+        assert_int_equal(world_rotate("s"), 202);
+        assert_health_becomes("ok");
+        assert_file("out", "02");
+        (void)state;
+}
+
+static void deleted_issuer_keeps_its_certificate(void **state)
+{
+        configure(VERIFIED_LEAF);
+        pki.default_issuer = world_pki_add_issuer(1e8);
+        pki.issuer[1].is_deleted = true;
+        world_run_for(1000);
+        assert_file("out", "01");
+        assert_string_equal(health(), "ok");
+        (void)state;
+}
+
+static void denied_read_of_the_issuer_is_repeated_only_for_the_next_version(void **state)
+{
+        world_at("pki/issuer/1")->status = 403;
+        configure(VERIFIED_LEAF);
+        assert_in_range(lookups_in(1000), 99, 101);
+        assert_int_equal(world_asked("pki/issuer/1"), 1);
+        assert_string_equal(health(), "ok");
+        world_at("pki/issuer/1")->status = 0;
+        assert_int_equal(world_rotate("s"), 202);
+        world_run_for(100);
+        assert_in_range(world_asked("pki/issuer/1"), 10, 12);
+        (void)state;
+}
+
 #define world_test(f) cmocka_unit_test_setup_teardown(f, setup, world_teardown)
 
 int main(void)
@@ -340,7 +412,7 @@ int main(void)
                 world_test(certificate_is_looked_up_hourly_by_default),
                 world_test(default_interval_is_a_third_of_the_lifetime_within_bounds),
                 world_test(lookup_without_a_result_is_logged_only_with_verify),
-                world_test(verify_costs_one_request_in_each_interval),
+                world_test(verify_costs_two_requests_in_each_interval),
                 world_test(reload_applies_verify_and_never_postpones_it),
                 world_test(verify_continues_after_a_restart),
                 world_test(verify_continues_after_a_failed_change_is_undone),
@@ -348,6 +420,11 @@ int main(void)
                 world_test(failed_lookups_keep_the_certificate_and_the_interval),
                 world_test(verify_honours_retry_after),
                 world_test(revoked_certificate_is_served_until_it_is_replaced),
+                world_test(certificate_of_a_revoked_intermediate_is_replaced),
+                world_test(revoked_issuer_is_also_noticed_long_after_a_restart),
+                world_test(certificate_of_a_revoked_root_stays_until_rotate),
+                world_test(deleted_issuer_keeps_its_certificate),
+                world_test(denied_read_of_the_issuer_is_repeated_only_for_the_next_version),
                 world_test(dropped_ca_is_reported_until_it_returns),
                 world_test(new_parameters_under_the_dropped_ca_do_not_end_the_report),
                 world_test(report_ends_with_the_bundle_that_caused_it),

@@ -1,6 +1,5 @@
 /* tests/sim/test_evidence.c: a replaced lease is revoked only on evidence, and is otherwise left to expire. */
 #include "agent/config/config_flags.h"
-#include "agent/rules/revocation.h"
 #include "agent/store/store.h"
 #include "tests/sim/world.h"
 #include "tests/sim/world_outputs.h"
@@ -130,12 +129,12 @@ static void failing_command_that_is_removed_is_no_evidence(void **state)
         (void)state;
 }
 
-static void grace_period_is_the_limit_outside_compatibility_mode(void **state)
+static void default_grace_period_is_no_evidence_outside_compatibility_mode(void **state)
 {
         config_flags_set(&(struct config_flags){0});
         configure(HALF_TTL POLLED);
         run_past_lease(2);
-        assert_false(first_lease_lives());
+        assert_true(world_is_left_to_expire(&world.lease[0]));
         (void)state;
 }
 
@@ -166,7 +165,7 @@ static void on_relogin(struct api_relogin *request, int status, const char *erro
         assert_int_equal(status, 200);
 }
 
-static void relogin_revokes_the_leases_and_their_token(void **state)
+static void relogin_leaves_the_leases_and_their_token_to_rotate(void **state)
 {
         struct api_relogin request = {.done = on_relogin};
         const struct api_control *control;
@@ -176,12 +175,16 @@ static void relogin_revokes_the_leases_and_their_token(void **state)
         run_past_lease(2);
         control = world_control(&arg);
         control->relogin(&request, arg);
+        world_run_for(100);
+        assert_int_equal(world_live(), 3);
+        assert_false(world.token[0].revoked);
+        rotate(DB);
         assert_only_the_last_lease_remains();
         assert_true(world.token[0].revoked);
         (void)state;
 }
 
-static void relogin_revokes_a_lease_that_was_being_issued(void **state)
+static void relogin_replaces_a_lease_that_was_being_issued(void **state)
 {
         struct api_relogin request = {.done = on_relogin};
         const struct api_control *control;
@@ -193,8 +196,11 @@ static void relogin_revokes_a_lease_that_was_being_issued(void **state)
         world_run_for(1);
         control = world_control(&arg);
         control->relogin(&request, arg);
-        assert_only_the_last_lease_remains();
-        assert_true(world.token[0].revoked);
+        world_run_for(120);
+        assert_file("out", "u3");
+        assert_int_equal(world.lease[2].token, 2);
+        assert_false(first_lease_lives());
+        assert_true(world_is_left_to_expire(&world.lease[1]));
         (void)state;
 }
 
@@ -202,8 +208,8 @@ static void token_at_its_maximum_ttl_is_not_revoked_under_a_lease(void **state)
 {
         world.token_s = world.token_max_s = 1000;
         configure(POLLED);
-        run_past_lease(2);
         world_run_to(990);
+        assert_int_equal(world.leases, 2);
         assert_int_equal(world.logins, 2);
         assert_true(first_lease_lives());
         (void)state;
@@ -220,18 +226,21 @@ static void many_overlapping_leases_keep_their_token(void **state)
         (void)state;
 }
 
-static void removed_template_has_its_leases_revoked(void **state)
+static void removed_template_leaves_its_leases_to_rotate(void **state)
 {
         configure(HALF_TTL IDLE POLLED);
         run_past_lease(2);
         configure(IDLE);
+        world_run_for(40);
+        assert_int_equal(world_live(), 2);
+        assert_int_equal(world_rotate(DB), 202);
         world_run_for(40);
         assert_int_equal(world_live(), 0);
         configure(IDLE POLLED);
         restart_with(IDLE);
         world_run_for(40);
         assert_int_equal(world.leases, 3);
-        assert_int_equal(world_live(), 0);
+        assert_true(world_is_left_to_expire(&world.lease[2]));
         (void)state;
 }
 
@@ -316,7 +325,7 @@ static void withdrawn_role_is_revoked_by_rotating_everything(void **state)
         (void)state;
 }
 
-static void withdrawn_role_is_revoked_by_relogin(void **state)
+static void withdrawn_role_outlives_a_relogin(void **state)
 {
         struct api_relogin request = {.done = on_relogin};
         const struct api_control *control;
@@ -325,7 +334,9 @@ static void withdrawn_role_is_revoked_by_relogin(void **state)
         mem_free(withdraw_role());
         control = world_control(&arg);
         control->relogin(&request, arg);
-        assert_only_the_last_lease_remains();
+        world_run_for(120);
+        assert_int_equal(world.leases, 3);
+        assert_true(world_is_left_to_expire(&world.lease[0]));
         (void)state;
 }
 
@@ -353,16 +364,6 @@ static void template_that_fails_at_a_restart_was_not_removed(void **state)
         world_run_for(100);
         assert_file("out", "u2");
         assert_true(first_lease_lives());
-        (void)state;
-}
-
-static void library_account_is_checked_in(void **state)
-{
-        struct lease lease = {.id = lease_id_new("ldap/library/team/check-out/1"),
-                              .evidence.has_unconfirmed_reader = true};
-
-        assert_int_equal(revocation_decide(&lease, (struct revocation_context){0}), REVOCATION_JUSTIFIED);
-        lease_end(&lease);
         (void)state;
 }
 
@@ -426,11 +427,14 @@ static void closed_rule_keeps_the_lease_of_its_consumer(void **state)
         (void)state;
 }
 
-static void changed_path_revokes_a_lease_that_a_closed_template_had(void **state)
+static void changed_path_keeps_a_lease_that_a_closed_template_had(void **state)
 {
         configure(SECRET("") POLLED);
         restart_with(IDLE SECRET("") CLOSED);
         configure(IDLE "secret \"db\" { path = \"" DB "2\" }\n");
+        world_run_for(120);
+        assert_true(first_lease_lives());
+        rotate("db");
         assert_only_the_last_lease_remains();
         (void)state;
 }
@@ -509,24 +513,23 @@ int main(void)
                 world_test(command_that_is_added_later_is_evidence),
                 world_test(one_template_without_an_action_outweighs_a_successful_command),
                 world_test(failing_command_that_is_removed_is_no_evidence),
-                world_test(grace_period_is_the_limit_outside_compatibility_mode),
+                world_test(default_grace_period_is_no_evidence_outside_compatibility_mode),
                 world_test(grace_period_is_the_limit_of_a_secret_block),
                 world_test(rotate_is_not_delayed_and_revokes_every_earlier_lease),
-                world_test(relogin_revokes_the_leases_and_their_token),
+                world_test(relogin_leaves_the_leases_and_their_token_to_rotate),
                 world_test(token_at_its_maximum_ttl_is_not_revoked_under_a_lease),
                 world_test(many_overlapping_leases_keep_their_token),
-                world_test(removed_template_has_its_leases_revoked),
+                world_test(removed_template_leaves_its_leases_to_rotate),
                 world_test(path_that_follows_another_secret_is_no_request_of_an_operator),
                 world_test(withdrawn_role_is_revoked_by_its_name_even_after_a_crash),
                 world_test(status_shows_a_removed_secret_that_a_failing_command_holds),
                 world_test(withdrawn_role_is_revoked_by_rotating_everything),
-                world_test(withdrawn_role_is_revoked_by_relogin),
+                world_test(withdrawn_role_outlives_a_relogin),
                 world_test(withdrawn_role_outlives_a_signal_and_the_rotation_of_another_secret),
-                world_test(library_account_is_checked_in),
                 world_test(template_that_fails_at_a_restart_was_not_removed),
                 world_test(closed_rule_keeps_the_lease_of_its_consumer),
-                world_test(changed_path_revokes_a_lease_that_a_closed_template_had),
-                world_test(relogin_revokes_a_lease_that_was_being_issued),
+                world_test(changed_path_keeps_a_lease_that_a_closed_template_had),
+                world_test(relogin_replaces_a_lease_that_was_being_issued),
                 world_test(closed_template_keeps_its_lease),
                 world_test(closed_template_loses_its_lease_only_to_a_rotation_that_names_it),
                 world_test(misspelt_template_keeps_its_lease),

@@ -890,7 +890,7 @@ static void check_idle(void)
 static bool has_nested_secret_with_unknown_reader(void)
 {
         for (const struct output_config *c = h.loaded.output; c < h.loaded.output + TEMPLATES; c++)
-                if (h.is_compat && nested_of(c) && c->action[0].kind == NO_ACTION && c->action[1].kind == NO_ACTION)
+                if (nested_of(c) && c->action[0].kind == NO_ACTION && c->action[1].kind == NO_ACTION)
                         return true;
         return false;
 }

@@ -15,7 +15,8 @@
 static void start(void)
 {
         cleanup_free char *blocks = mem_printf("on_hup = \"reload\"\n"
-                                               "secret \"db\" { path = \"database/creds/notes\" file \"%s/db\" { } }\n"
+                                               "secret \"db\" { path = \"database/creds/notes\" grace = \"30s\"\n"
+                                               " file \"%s/db\" { } }\n"
                                                "secret \"kv\" { path = \"kv/app\" file \"%s/kv\" { } }\n",
                                                world.dir, world.dir);
 

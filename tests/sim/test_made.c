@@ -210,10 +210,12 @@ static void replaced_token_of_a_file_is_not_revoked(void **state)
         world.token_s = 600;
         start_with_token_file("");
         put_token();
-        world_run_for(90); /* the new token is used at once; this includes the grace period */
+        world_run_for(90); /* the new token is used at once */
         assert_true(file_says("db.json", "\"u2\""));
         assert_int_equal(world_asked("auth/token/revoke-self"), 0);
         assert_int_equal(tokens_alive(), 2);
+        assert_int_equal(world_rotate("db"), 202);
+        world_run_for(40);
         assert_int_equal(world_live(), 1);
         world_kill();
         world_start();
@@ -260,7 +262,7 @@ static void batch_token_is_left_to_its_end(void **state)
         world_start();
         world_run_to(500);
         assert_int_equal(world.logins, 2);
-        assert_int_equal(world_live(), 1);
+        assert_int_equal(world_live(), 2); /* The file has no hook. */
         world_signal(SIGTERM);
         world_run_for(10);
         assert_false(world.running);

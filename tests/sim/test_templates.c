@@ -179,7 +179,7 @@ static void template_that_goes_unwritten_since_a_restart_keeps_no_lease(void **s
 }
 
 /* A reload, too, adopts what the state holds. */
-static void block_that_is_back_without_its_template_keeps_no_old_lease(void **state)
+static void block_that_is_back_without_its_template_renews_no_old_lease(void **state)
 {
         cleanup_free char *other = kv_block();
         cleanup_free char *more =
@@ -193,6 +193,7 @@ static void block_that_is_back_without_its_template_keeps_no_old_lease(void **st
         configure(NULL, NULL, more);
         reload();
         world_run_for(60);
+        assert_true(world_is_left_to_expire(&world.lease[0]));
         assert_int_equal(world_live(), 1);
         (void)state;
 }
@@ -233,7 +234,7 @@ static void rule_14_reload_leaves_the_lease_of_a_template_alone(void **state)
         (void)state;
 }
 
-static void rule_14_what_no_template_asks_for_is_revoked_after_g(void **state)
+static void rule_14_what_no_template_asks_for_is_left_to_expire(void **state)
 {
         cleanup_free char *kv = kv_block();
 
@@ -244,12 +245,12 @@ static void rule_14_what_no_template_asks_for_is_revoked_after_g(void **state)
         reload();
         assert_int_equal(world_live(), 1);
         assert_null(world_served(DB));
-        world_run_for(40);
+        assert_true(world_is_left_to_expire(&world.lease[0]));
         assert_int_equal(world_live(), 0);
         (void)state;
 }
 
-static void rule_10_template_gone_while_the_agent_was_down_is_revoked_after_g(void **state)
+static void rule_10_lease_of_a_template_that_went_during_a_restart_expires(void **state)
 {
         cleanup_free char *kv = kv_block();
 
@@ -261,7 +262,7 @@ static void rule_10_template_gone_while_the_agent_was_down_is_revoked_after_g(vo
         world_start();
         world_run_for(5);
         assert_int_equal(world_live(), 1);
-        world_run_for(40);
+        assert_true(world_is_left_to_expire(&world.lease[0]));
         assert_int_equal(world_live(), 0);
         (void)state;
 }
@@ -279,11 +280,13 @@ static void block_that_is_added_takes_the_place_of_the_wanted_secret(void **stat
         world_run_for(60);
         assert_null(world_served(DB));
         assert_non_null(world_served("db"));
-        assert_int_equal(world_live(), 1);
+        assert_int_equal(world_live(), 2);
         configure("db", USER, ""); /* and back */
         reload();
         world_run_for(60);
         assert_non_null(world_served(DB));
+        assert_true(world_is_left_to_expire(&world.lease[0]));
+        world_run_for(120);
         assert_int_equal(world_live(), 1);
         (void)state;
 }
@@ -492,6 +495,7 @@ static void rule_3_block_that_gets_nothing_costs_no_template_its_lease(void **st
         world_run_for(120);
         assert_null(world_served(DB));
         assert_true(says("db", "u2"));
+        assert_true(world_is_left_to_expire(&world.lease[0]));
         assert_int_equal(world_live(), 1);
         (void)state;
 }
@@ -548,6 +552,7 @@ static void rule_14_template_gets_nothing_of_the_new_path_of_a_block(void **stat
         world_at(DB)->status = 0;
         world_run_for(120);
         assert_true(says("db", "u3"));
+        assert_true(world_is_left_to_expire(&world.lease[0]));
         assert_int_equal(world_live(), 2);
         (void)state;
 }
@@ -573,6 +578,8 @@ static void rule_3_block_that_moves_to_a_template_in_vain_costs_it_no_lease(void
         world_at(DB)->status = 0;
         world_run_for(120);
         assert_true(says("db", "u3"));
+        assert_true(world_is_left_to_expire(&world.lease[0]));
+        world_run_for(120);
         assert_int_equal(world_live(), 1);
         (void)state;
 }
@@ -654,11 +661,11 @@ int main(void)
                 test(rule_3_what_a_template_has_is_saved_at_once),
                 test(rule_3_after_a_restart_no_template_lets_go_for_another),
                 test(template_that_goes_unwritten_since_a_restart_keeps_no_lease),
-                test(block_that_is_back_without_its_template_keeps_no_old_lease),
+                test(block_that_is_back_without_its_template_renews_no_old_lease),
                 test(template_that_went_while_the_agent_was_down_keeps_no_lease),
                 test(rule_14_reload_leaves_the_lease_of_a_template_alone),
-                test(rule_14_what_no_template_asks_for_is_revoked_after_g),
-                test(rule_10_template_gone_while_the_agent_was_down_is_revoked_after_g),
+                test(rule_14_what_no_template_asks_for_is_left_to_expire),
+                test(rule_10_lease_of_a_template_that_went_during_a_restart_expires),
                 test(block_that_is_added_takes_the_place_of_the_wanted_secret),
                 test(template_that_fails_leaves_its_neighbours_alone),
                 test(secret_within_another_is_fetched_in_a_later_pass),

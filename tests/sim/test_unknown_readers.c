@@ -52,7 +52,7 @@ static void rotated_lease_is_revoked_although_its_template_was_closed_meanwhile(
 }
 
 /* The replacement waits for the grace period of the lease before, so nothing else saves the secret. */
-static void new_identity_still_revokes_after_a_restart(void **state)
+static void new_identity_still_replaces_the_lease_after_a_restart(void **state)
 {
         world.other_role_id = "other";
         configure(TEMPLATE("out", USER, ""));
@@ -60,7 +60,10 @@ static void new_identity_still_revokes_after_a_restart(void **state)
         world_file("role-id", "other");
         configure(TEMPLATE("out", USER, ""));
         restart();
-        assert_only_the_last_lease_remains();
+        world_run_for(120);
+        assert_file("out", "u3");
+        assert_false(first_lease_lives());
+        assert_true(world_is_left_to_expire(&world.lease[1]));
         (void)state;
 }
 
@@ -116,7 +119,8 @@ int main(void)
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rotated_lease_is_revoked_although_its_template_was_closed_meanwhile,
                                                 setup, world_teardown),
-                cmocka_unit_test_setup_teardown(new_identity_still_revokes_after_a_restart, setup, world_teardown),
+                cmocka_unit_test_setup_teardown(new_identity_still_replaces_the_lease_after_a_restart, setup,
+                                                world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_kept_lease_is_not_evicted_just_after_a_restart, setup,
                                                 world_teardown),
         };
