@@ -34,7 +34,7 @@ def servers(images, tmp_path_factory):
 def created(servers, tmp_path):
     with new_project(Gunicorn, servers, tmp_path) as project:
         config = project.directory / "agent/agent.hcl"
-        config.write_text(config.read_text().replace('secret "db" {', 'secret "db" {\n  mint_burst = 20\n  grace = "2s"'))
+        config.write_text(config.read_text().replace('grace = "30s"', 'grace = "2s"\n  mint_burst = 20'))
         project.authorize()
         yield project
 

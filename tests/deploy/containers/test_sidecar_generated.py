@@ -50,7 +50,7 @@ def start(servers, tmp_path):
         project = cleanup.enter_context(new_project(kind, servers, tmp_path))
         sql("USE myapp; CREATE TABLE posts (body TEXT); CREATE TABLE copies (body TEXT); CREATE TABLE finish (body TEXT)")
         config = project.directory / "agent/agent.hcl"
-        config.write_text(config.read_text().replace('secret "db" {', 'secret "db" {\n  mint_burst = 20\n  grace = "2s"'))
+        config.write_text(config.read_text().replace('grace = "30s"', 'grace = "2s"\n  mint_burst = 20'))
         project.authorize()
         project.type(START)
         wait_until("the application", lambda: project.uses(project.user()))
