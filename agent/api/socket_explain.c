@@ -86,6 +86,8 @@ static char *explain_entry(struct socket_report *r, const struct store_secret *s
         cleanup_json json_t *entry = ctx->control->describe(s, ctx->agent);
 
         explain_secret(entry, s, r->view.peer ? &r->view : NULL);
+        if (store_config(s)->on_demand || store_config(s)->block)
+                json_object_set_new(entry, "on_demand", json_true());
         json_object_set_new(entry, "credentials", explain_credentials(r->call.o->ctx.config, store_name(s)));
         return json_write(entry, false);
 }

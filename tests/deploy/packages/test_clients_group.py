@@ -37,7 +37,7 @@ def test_accounts_share_the_socket_and_read_only_their_own_secrets(own_box, debs
     pid = box.pid("leasekeeperd")
 
     paste("vault kv put kv/shop key=secret")
-    for page, heading in (("OPERATING", "second application"), ("OPERATING", "colleague without"), ("MYSQL", "migrations their own")):
+    for page, heading in (("OPERATING", "second application"), ("OPERATING", "colleague without"), ("MYSQL", "create views or triggers")):
         settings, commands, *_ = blocks_in(section_of(f"docs/{page}.md", heading))
         box.sh(f"cat >>{CONFIG}", settings)
         if heading == "second application":
@@ -49,7 +49,7 @@ def test_accounts_share_the_socket_and_read_only_their_own_secrets(own_box, debs
 #!/bin/sh
 MYSQL_PWD=\\$DB_PASSWORD mysql --no-defaults -h $DB_HOST -P $DB_PORT -u "\\$DB_USER" -e 'CREATE TABLE tags (id INT)' notes
 EOF""")
-    paste(code("migrations their own", "runuser"))
+    paste(code("create views or triggers", "runuser"))
     assert own_box.mariadb.sql("SELECT COUNT(*) FROM notes.tags")
 
     box.sh(f"usermod -aG shop leasekeeper && cat >>{CONFIG}",

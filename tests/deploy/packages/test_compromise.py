@@ -37,7 +37,7 @@ def test_the_steps_revoke_everything_and_outlast_a_reboot(own_box, debs, paste, 
         f"'{user}'" for user in ["api", "migrate", *database.users(LONG_ROLE[:10])])))
     for step in tutorial_steps(Path(TOP, "docs/GETTING-STARTED.md").read_text()):
         follow(*step)
-    blocks, add_static_role, _ = blocks_in(section_of("docs/MYSQL.md", "migrations their own"))
+    blocks, add_static_role, _ = blocks_in(section_of("docs/MYSQL.md", "create views or triggers"))
     blocks += 'secret "api" { path = "kv/api"  allow { user = "myapp" } }\n'
     box.sh("cat >>/etc/leasekeeper/agent.hcl", blocks.replace('user = "migrate"', 'user = "myapp"'))
     follow(STORE_KEY.format("old"))
