@@ -119,7 +119,7 @@ class Host:
 
     def add_static_role(self, follow=None):
         """Follow the answer on migrations, in place of any earlier secret `migrate`. `follow` runs the commands."""
-        blocks, setup, _ = blocks_in(section_of("docs/MYSQL.md", "migrations their own"))
+        blocks, setup, _ = blocks_in(section_of("docs/MYSQL.md", "create views or triggers"))
         self.config.write_text(re.sub(r'secret "migrate".*\n', "", self.config.read_text()))
         self.add(replace_all(blocks, {'= "migrate"': '= "myapp"', "allow {": 'grace = "1s"  allow {'}))
         (follow or self.sh)(setup)

@@ -38,7 +38,7 @@ def json_format(host, monkeypatch):
 
 
 def migrate(host, sql):
-    command = code_in(section_of(PAGE, "migrations their own"), "runuser")
+    command = code_in(section_of(PAGE, "create views or triggers"), "runuser")
     return host.sh(command.replace("/opt/migrate", f"{MYSQL} <<'SQL'\n{sql}\nSQL"))
 
 
