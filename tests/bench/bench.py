@@ -1,7 +1,7 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
 bench.py [app] [agent] [templates] [certificates] [fetch] [delivery] [consumers] [newcomers] [rotation] [proxy] [python] [java]
-         [go] [restarts] [recovery] [relay] [image] [previous] [instructions] [wait] [cost]
+         [go] [restarts] [recovery] [relay] [image] [previous] [instructions] [wait] [cost] [commands]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3    what they say; the proxy's and the relay's throughput has at least
@@ -29,6 +29,7 @@ from programs import is_mysql
 import agent_bench
 import app_bench
 import certificate_bench
+import command_bench
 import consumer_bench
 import cost_bench
 import delivery_bench
@@ -108,7 +109,8 @@ MODULES = {"agent": agent_bench, "templates": template_bench, "certificates": ce
            "delivery": delivery_bench, "consumers": consumer_bench, "newcomers": growth_bench.NEWCOMERS,
            "rotation": growth_bench.ROTATION, "proxy": proxy_bench, "python": python_bench, "java": java_bench, "go": go_bench,
            "restarts": restart_bench, "recovery": recovery_bench, "relay": relay_bench, "image": image_bench,
-           "previous": previous_bench, "instructions": instruction_bench, "wait": wait_bench.PART, "cost": cost_bench.PART}
+           "previous": previous_bench, "instructions": instruction_bench, "wait": wait_bench.PART, "cost": cost_bench.PART,
+           "commands": command_bench}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 
