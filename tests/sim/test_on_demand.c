@@ -237,6 +237,36 @@ static void suspended_command_keeps_its_lease_across_a_restart_until_keep_limit(
         assert_false(world_lease_lives(c->lease));
 }
 
+static void restarts_do_not_use_up_the_mint_budget(void **)
+{
+        configure(BLOCK(""));
+        for (int i = 0; i < 10; i++) {
+                struct command *c = start_as(1);
+
+                assert_non_null(c->lease);
+                finish(c);
+                run_for(1);
+                world_kill();
+                world_start();
+                run_for(1);
+        }
+}
+
+/* At a shutdown of the host, both get SIGTERM at once, and the state is lost afterwards. */
+static void stop_waits_briefly_for_a_command_that_is_stopping_too(void **)
+{
+        configure(BLOCK(""));
+        struct command *stopping = start_as(1), *running = start_as(1);
+
+        world_signal(SIGTERM);
+        world_run_for(1);
+        assert_true(world.running);
+        finish(stopping);
+        world_run_for(1.5);
+        assert_false(world.running || world_lease_lives(stopping->lease));
+        assert_true(world_lease_lives(running->lease));
+}
+
 static void check_leases(void)
 {
         for (unsigned n = 0; n < world.leases; n++) {
@@ -396,6 +426,8 @@ int main(void)
                 T(started_command_gets_no_lease_from_an_agent_without_its_state),
                 T(lease_that_arrives_after_its_command_has_gone_is_revoked),
                 T(loop_of_commands_does_not_multiply_the_attempts_on_a_broken_role),
+                T(restarts_do_not_use_up_the_mint_budget),
+                T(stop_waits_briefly_for_a_command_that_is_stopping_too),
                 T(limit_delays_only_the_user_who_has_reached_it),
                 T(suspended_command_keeps_its_lease_across_a_restart_until_keep_limit),
         };

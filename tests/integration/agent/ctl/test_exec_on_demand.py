@@ -81,7 +81,9 @@ def test_killed_command_loses_its_user(site):
     site.start(admin(site, 'grace = "0s"'))
     process, _ = start_command(site, "killed")
     os.kill(process.pid, signal.SIGKILL)
-    wait_until("the user to be dropped", lambda: not site.stand.users())
+    site.wait_for_failure("its command is no longer connected", "-strict", "admin")
+    site.wait("-strict", "admin")
+    assert not site.stand.users()
     assert "because its command is no longer connected" in site.agent.log()
 
 
