@@ -83,6 +83,7 @@ def test_postgresql_objects_outlive_their_creator_and_a_failed_dump_keeps_the_ba
     assert run(backup).returncode == 0
     (dump,) = tmp_path.glob("*.gz")
     good = dump.read_bytes()
+    assert dump.stat().st_mode & 0o777 == 0o600
     assert b"CREATE TRIGGER tidy" in gzip.decompress(good) and b"\nkept\n" in gzip.decompress(good)
     assert run(backup.replace("-p 5432", "-p 5432 --table=absent")).returncode == 1
     assert dump.read_bytes() == good
