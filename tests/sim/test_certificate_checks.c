@@ -379,6 +379,27 @@ static void certificate_of_a_revoked_root_stays_until_rotate(void **state)
         (void)state;
 }
 
+static void certificate_that_is_revoked_after_its_root_is_replaced(void **)
+{
+        unsigned root = pki.default_issuer = world_pki_add_root();
+
+        configure(VERIFIED_LEAF);
+        pki.default_issuer = world_pki_add_root();
+        pki.issuer[root].is_revoked = true;
+        assert_health_becomes("degraded");
+        assert_revocation_is_noticed_within(11);
+}
+
+static void deferred_read_of_the_issuer_does_not_stop_the_lookups(void **)
+{
+        configure(VERIFIED_LEAF);
+        world_at("pki/issuer/1")->status = 429;
+        world_at("pki/issuer/1")->error = "rate limit quota exceeded";
+        world_at("pki/issuer/1")->retry_after_s = 3;
+        world_run_for(100);
+        assert_revocation_is_noticed_within(11);
+}
+
 static void deleted_issuer_keeps_its_certificate(void **state)
 {
         configure(VERIFIED_LEAF);
@@ -423,6 +444,8 @@ int main(void)
                 world_test(certificate_of_a_revoked_intermediate_is_replaced),
                 world_test(revoked_issuer_is_also_noticed_long_after_a_restart),
                 world_test(certificate_of_a_revoked_root_stays_until_rotate),
+                world_test(certificate_that_is_revoked_after_its_root_is_replaced),
+                world_test(deferred_read_of_the_issuer_does_not_stop_the_lookups),
                 world_test(deleted_issuer_keeps_its_certificate),
                 world_test(denied_read_of_the_issuer_is_repeated_only_for_the_next_version),
                 world_test(dropped_ca_is_reported_until_it_returns),
