@@ -22,7 +22,9 @@ CLOCK = ["date", "+%s.%N"]
 SCRIPT = """login=$("$0" read -format=json "$1") && shift &&
     PGUSER=$(printf %s "$login" | jq -r .data.username) PGPASSWORD=$(printf %s "$login" | jq -r .data.password) exec "$@"
 """
-SECRET = 'listener "unix" {{ address = "@/agent.sock" }}\nsecret "admin" {{ path = "{}"  on_demand = true  allow {{ user = "@UID" }} }}'
+SECRET = """listener "unix" {{ address = "@/agent.sock" }}
+secret "admin" {{ path = "{}"  on_demand = true  allow {{ user = "@UID" }} }}
+"""
 
 
 def start_ms(words: list[str], env: dict[str, str]) -> float:
@@ -40,7 +42,7 @@ class Bench:
 
     def settle(self) -> None:
         wait_until("every user to be dropped", lambda: not self.pool.users(), 120)
-        measure.wait_until_idle([self.pool.agent.pid])
+        measure.wait_until_idle([self.pool.agent.process.pid])
 
     def time_starts(self) -> None:
         """Each start finds Vault and the database idle."""
@@ -68,8 +70,9 @@ class Bench:
                 if process.wait(300) != 0:
                     raise subprocess.CalledProcessError(process.returncode, self.words)
         self.settle()
-        pid = self.pool.agent.pid
-        return {"files": sum(len(names) for _, _, names in os.walk(self.pool.agent.state)), "kib": measure.status_kib([pid], "RssAnon")}
+        agent = self.pool.agent
+        return {"files": sum(len(names) for _, _, names in os.walk(agent.state)),
+                "kib": measure.status_kib([agent.process.pid], "RssAnon")}
 
     def count_leftovers(self, count: int) -> None:
         """The first batches let the heap reach its size."""

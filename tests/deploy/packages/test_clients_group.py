@@ -37,7 +37,7 @@ def test_accounts_share_the_socket_and_read_only_their_own_secrets(own_box, debs
     pid = box.pid("leasekeeperd")
 
     paste("vault kv put kv/shop key=secret")
-    for page, heading in (("OPERATING", "second application"), ("OPERATING", "colleague without"), ("MYSQL", "create views or triggers")):
+    for page, heading in (("OPERATING", "second application"), ("OPERATING", "colleague without"), ("MYSQL", "create views")):
         settings, commands, *_ = blocks_in(section_of(f"docs/{page}.md", heading))
         box.sh(f"cat >>{CONFIG}", settings)
         if heading == "second application":
