@@ -46,7 +46,7 @@ def prepare() -> None:
     for path in Path(TOP, "build").iterdir():
         if path.name not in NOT_SHARED:
             (TREE / "build" / path.name).symlink_to(path)
-    (TREE / "tests/lib/expected_failures.py").symlink_to(HERE / "expected_failures.py")
+    (TREE / "tests/lib/runner/expected_failures.py").symlink_to(HERE / "expected_failures.py")
     with (TREE / "tests/conftest.py").open("a", encoding="utf-8") as conftest:
         conftest.write('pytest_plugins.append("expected_failures")\n')
 
