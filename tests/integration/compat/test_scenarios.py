@@ -71,8 +71,6 @@ DIFFERENCES = {
         "exit status", "The program is killed by a signal", "The exit status names the signal, as a shell's does."),
     "program_is_missing": Difference(
         "exit status", "It is missing or not executable", "The exit status names the cause, as a shell's does."),
-    "program_reads_standard_input": Difference(
-        "input is forwarded", "Standard input", "The helper process starts every program with an empty input."),
 }
 
 
@@ -83,7 +81,9 @@ class Correction:
 
 
 # Where ours differs from the previous release. Empty this when releases.py gets a new release.
-CORRECTIONS: dict[str, Correction] = {}
+CORRECTIONS: dict[str, Correction] = {
+    "program_reads_standard_input": Correction(("input is forwarded",), "The program reads the agent's standard input"),
+}
 
 
 @dataclasses.dataclass

@@ -15,9 +15,34 @@ import pytest
 class Failure:
     error: str  # text in the error message, so that the entry cannot hide another failure of the same test
     reason: str  # text in docs/CHANGELOG.md, above the section of the previous release
+    is_in_teardown: bool = False
 
 
-EXPECTED: dict[str, Failure] = {}
+AGENT_STATUS = "ends as its program ended"
+REAPER = "The program's parent is now a helper"
+READERS_ACL = "names that reader in an ACL"
+EXPECTED: dict[str, Failure] = {
+    "test_app.py::test_the_form_needs_its_token_and_its_cookie": Failure("/#note-", "always redirects to the new note"),
+    "test_child.py::test_the_program_ends_with_the_agent": Failure("assert (3 == 0)", AGENT_STATUS),
+    "test_child.py::test_the_program_of_exec_is_started_anew_with_another_login": Failure("ended with [3]", AGENT_STATUS, True),
+    "test_closed_files.py::test_owner_that_cannot_be_kept_still_reads_after_later_writes[unprivileged]":
+        Failure("other users lose access", READERS_ACL),
+    "test_completion.py::test_help_has_the_synopses_of_the_manual_and_fits_80_columns":
+        Failure("-entrypoint", "`leasekeeper exec -entrypoint`"),
+    "test_exec.py::test_a_signalled_program_reads_its_login_again":
+        Failure("assert -15 == (128 +", "dies of the signal that killed its program"),
+    "test_exec.py::test_exec_shows_its_secrets_to_the_program_alone": Failure(" in b''", REAPER),
+    "test_exec.py::test_formatted_url_reaches_only_the_program": Failure("assert [] == [b'URL=", REAPER),
+    "test_exec_jobs.py::test_secret_without_a_lease_stops_the_job_and_alarms":
+        Failure("TimeoutExpired", "A changed KV value no longer stops such a program"),
+    "test_file_acls.py::test_group_that_cannot_be_kept_passes_on_no_access[unprivileged]": Failure("{PosixPath(", READERS_ACL),
+    "test_process_life.py::test_stray_signals_end_neither_the_agent_nor_its_runner": Failure("assert -15 == 0", AGENT_STATUS),
+    "test_proxy.py::test_readers_share_a_lease_until_the_last_one_revokes_it":
+        Failure("403 == 204", "refuses the revocation of a valid lease"),
+    "test_proxy_policy.py::test_narrower_rule_restricts_until_it_gets_the_capability":
+        Failure("[403, 403, 403, 403, 204, 204]", "now restricts a wider one"),
+    "test_state_none.py::test_state_dir_none_leaves_no_credential_in_a_file": Failure("ended with -15", AGENT_STATUS, True),
+}
 # Tests that must not run at all, such as one whose command line would now contact any agent on the host.
 NOT_RUN: set[str] = set()
 
@@ -42,12 +67,12 @@ def pytest_collection_modifyitems(items):
 def pytest_runtest_makereport(item, call):
     report = (yield).get_result()
     expected = EXPECTED.get(name_of(item))
-    if not expected or call.when == "teardown":
+    if not expected or expected.is_in_teardown != (call.when == "teardown"):
         return
     if report.failed:
         if call.excinfo and expected.error in call.excinfo.exconly():
             report.outcome, report.wasxfail = "skipped", expected.reason
-    elif report.skipped or call.when == "call":
+    elif report.skipped or call.when != "setup":
         report.outcome, report.longrepr = "failed", "This test no longer fails; remove it from expected_failures.py."
 
 
