@@ -75,8 +75,8 @@ class Bench:
                 "kib": measure.status_kib([agent.process.pid], "RssAnon")}
 
     def count_leftovers(self, count: int) -> None:
-        """The first batches let the heap reach its size."""
-        before, began = self.run_commands(2 * AT_ONCE), time.monotonic()
+        """The first run lets the heap reach the size that so many commands at once need."""
+        before, began = self.run_commands(count), time.monotonic()
         after = self.run_commands(count)
         self.per_second = count / (time.monotonic() - began)
         self.growth = {key: after[key] - before[key] for key in after}
