@@ -53,7 +53,8 @@ def test_mysql_tables_outlive_their_creator_and_its_sessions_do_not(host, follow
     with host.background(holder) as job:
         user, password = job.wait_for("the login", lambda: re.search(r"login (\S+) (\S+)\n", job.log_text())).groups()
         session = pymysql.connect(host="127.0.0.1", port=host.database.port, user=user, password=password, database="notes")
-    wait_until("the session to end", lambda: not host.database.sql(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = '{user}'"))
+    sessions = f"SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = '{user}'"
+    wait_until("the session to end", lambda: not host.database.sql(sessions))
     with pytest.raises(pymysql.OperationalError):
         session.query("SELECT 1")
     assert host.user()
