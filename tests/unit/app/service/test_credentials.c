@@ -545,7 +545,7 @@ static void a_reject_is_tried_once(void **state)
 
 #define ACK_7    "POST /agent/v1/secrets/db/ack HTTP/1.1{\"version\":7,\"consumer\":\"me\"};"
 #define REJECT_7 "POST /agent/v1/secrets/db/reject HTTP/1.1{\"version\":7,\"consumer\":\"me\",\"reason\":\"denied\"};"
-#define ACK_TLS  "POST /agent/v1/secrets/tls/ack HTTP/1.1{\"version\":1,\"consumer\":\"me\"};"
+#define ACK_TLS  "POST /agent/v1/secrets/tls/ack HTTP/1.1{\"version\":%u,\"consumer\":\"me\"};"
 
 static void acknowledge(struct scene *s)
 {
@@ -569,12 +569,18 @@ static void reject_and_acknowledge(struct scene *s)
         acknowledge(s);
 }
 
-/* The requests for "tls" wait for those for "db", so ACK_TLS marks the end. */
+/*
+ * The requests for "tls" wait for those for "db", so its ack marks the end. Each has a new version, because the same ack would be merged
+ * with the previous one until its response has been read.
+ */
 static void assert_requests(struct scene *s, const char *expected)
 {
-        credentials_ack(s->credentials, "tls", 1);
-        until_asked(s, ACK_TLS);
-        assert_string_equal(buf_text(&s->requests), expected);
+        static unsigned version;
+        cleanup_free char *last = mem_printf(ACK_TLS, ++version), *all = mem_printf("%s%s", expected, last);
+
+        credentials_ack(s->credentials, "tls", version);
+        until_asked(s, last);
+        assert_string_equal(buf_text(&s->requests), all);
         forget(s);
 }
 
@@ -585,12 +591,12 @@ static void acks_and_rejects_keep_their_order(void **state)
                 void (*first)(struct scene *s), (*during_call)(struct scene *s);
                 const char *requests;
         } cases[] = {
-                {acknowledge_and_reject, NULL, ACK_7 REJECT_7 ACK_TLS},
-                {reject_and_acknowledge, NULL, REJECT_7 ACK_7 ACK_TLS},
-                {acknowledge, reject_and_acknowledge, ACK_7 REJECT_7 ACK_7 ACK_TLS},
-                {reject, acknowledge_and_reject, REJECT_7 ACK_7 REJECT_7 ACK_TLS},
-                {acknowledge, acknowledge, ACK_7 ACK_TLS},
-                {reject, reject, REJECT_7 ACK_TLS},
+                {acknowledge_and_reject, NULL, ACK_7 REJECT_7},
+                {reject_and_acknowledge, NULL, REJECT_7 ACK_7},
+                {acknowledge, reject_and_acknowledge, ACK_7 REJECT_7 ACK_7},
+                {reject, acknowledge_and_reject, REJECT_7 ACK_7 REJECT_7},
+                {acknowledge, acknowledge, ACK_7},
+                {reject, reject, REJECT_7},
         };
         struct scene *s = *state;
 
@@ -625,7 +631,7 @@ static void reconnect_does_not_withdraw_a_reject_that_followed_an_ack(void **sta
         until_told(s, "db 7");
         forget(s);
         acknowledge_and_reject(s);
-        assert_requests(s, ACK_7 REJECT_7 ACK_TLS);
+        assert_requests(s, ACK_7 REJECT_7);
         shutdown(s->stream_fd, SHUT_RDWR);
         run_until(s, is_watched_twice, "");
         forget(s);
