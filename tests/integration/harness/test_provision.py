@@ -37,9 +37,10 @@ def run(stand, tmp_path):
 
 
 def snapshot(vault, database):
+    """It omits dynamic users, because Vault may still be dropping those of earlier tests."""
+    users = "SELECT User, authentication_string FROM mysql.user WHERE User NOT REGEXP '^v[-_]' ORDER BY User, Host"
     return (vault.read("sys/mounts")["data"].keys(), vault.read("sys/auth")["data"].keys(),
-            vault.call("LIST", "sys/policies/acl")["data"],
-            database.sql("SELECT User, authentication_string FROM mysql.user"), database.sql("SHOW DATABASES"))
+            vault.call("LIST", "sys/policies/acl")["data"], database.sql(users), database.sql("SHOW DATABASES"))
 
 
 def assert_works(stand, done):
