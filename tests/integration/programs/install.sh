@@ -108,6 +108,10 @@ from_debian php php8.2-fpm php8.2-common php8.2-mysql php8.2-opcache
 from_debian wordpress wordpress
 from_debian mysqld_exporter prometheus-mysqld-exporter
 
+# A server with a configuration file and a single-instance lock
+systemd/apt-install.sh libboost-program-options1.74.0 libluajit-5.1-2 libp11-kit0 libpq5 libsqlite3-0
+from_debian powerdns pdns-server pdns-backend-pgsql
+
 # Programs that start after check-db
 command -v psql >/dev/null || systemd/apt-install.sh postgresql-client
 from_conda python_programs python=3.13 fastapi-core=0.136.3 uvicorn=0.54.0 grpcio=1.80.0 celery=5.6.3 kombu=5.6.2 redis-py=7.4.0 \
