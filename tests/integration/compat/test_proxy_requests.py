@@ -210,4 +210,5 @@ def test_requests(outcome, name, agent):
 
 def test_each_difference_is_documented():
     section = (TOP / "docs/PROXY.md").read_text(encoding="utf-8").partition("## Differences from Vault Proxy")[2]
+    section += (TOP / "docs/develop/COMPATIBILITY.md").read_text(encoding="utf-8").partition("## The proxy")[2]
     assert not [name for name in DIFFERENCES if not any(row.startswith("|") and name in row for row in section.splitlines())]
