@@ -16,6 +16,7 @@ from myapp import admit_myapp
 from plain_shell import command_line
 from recipes import block as recipe
 from recipes import blocks as recipes
+from recipes import unit_without_relay, watch_command, watch_script
 from servers import free_port
 import servers
 
@@ -192,9 +193,9 @@ def current_user(box):
 
 
 def test_the_unit_of_watch_py_runs_after_a_reboot_and_a_rotation(installed):
-    d, box, heading = installed, installed.box, "A program under leasekeeper exec"
-    box.put("/srv/watch.py", recipe(heading, "python"))
-    install_units(d, {"watch.service": recipe(heading, "ini")})
+    d, box = installed, installed.box
+    box.put("/srv/watch.py", watch_script())
+    install_units(d, {"watch.service": unit_without_relay(watch_command("/usr/bin/python3 /srv/watch.py"))})
     box.sh("systemctl enable watch")
     reboot_while_vault_is_late(d)
     wait_healthy(d)

@@ -3,6 +3,7 @@
 import os
 import re
 
+from manual import code_of
 from stand import TOP
 
 
@@ -27,3 +28,19 @@ def section(title):
     page = read(os.path.join(TOP, "docs", "RECIPES.md"))
     text = re.search(rf"^##+ {re.escape(title)}\n(.*?)(?=^##+ |\Z)", page, re.M | re.S)[1]
     return re.findall(r"^```\w+\n(.*?)^```$", text, re.M | re.S)
+
+
+def watch_script():
+    return read(os.path.join(TOP, "tests", "data", "watch.py"))
+
+
+def watch_command(program):
+    """Return the command of docs/RUNNING.md for a service, with the further variables that watch.py reads."""
+    address = "-env DB_HOST=dbinfo.host -env DB_PORT=dbinfo.port -env DB_NAME=dbinfo.database"
+    return code_of("docs/RUNNING.md", "leasekeeper exec -on-change").strip().replace("-- /opt/myapp", f"{address} -- {program}")
+
+
+def unit_without_relay(command):
+    """Return the page's unit for a server, with this command and without the socket unit and the working directory."""
+    unit = re.sub(r"^(Wants|WorkingDirectory)=.*\n", "", section("A unit for a server")[0], flags=re.M)
+    return re.sub(r"^ExecStart=.*\\\n.*", lambda _: f"ExecStart={command}", unit, flags=re.M)
