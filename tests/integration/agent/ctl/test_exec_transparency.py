@@ -1,4 +1,4 @@
-"""Between rotations, a program behaves under leasekeeper exec as it does without it. CLI.md lists the differences."""
+"""Between rotations, a program behaves under leasekeeper exec as it does without it. LIMITS.md lists the differences."""
 
 import contextlib
 import os
