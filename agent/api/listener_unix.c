@@ -88,10 +88,11 @@ static void check_folder(struct config_reader *r, const struct listener *l)
 static void warn_if_group_loses_access(struct config_reader *r, const struct listener *l, const struct stat *st)
 {
         if (l->follows_umask && (st->st_mode & S_IWGRP) && !(l->socket_mode & S_IWGRP))
-                config_warn_at(r, l->where,
-                               "the mode of %.200s changes from %04o to %04o under this umask, unless a .socket unit "
-                               "creates it; if its group must still use the proxy, set socket_mode = \"0660\"",
-                               l->address, (unsigned)(st->st_mode & 0777), (unsigned)l->socket_mode);
+                config_warn_since(
+                        r, 2, l->where,
+                        "the mode of %.200s changes from %04o to %04o under this umask, unless a .socket unit "
+                        "creates it; if its group must still use the proxy, set socket_mode = \"0660\"",
+                        l->address, (unsigned)(st->st_mode & 0777), (unsigned)l->socket_mode);
 }
 
 /* Such a socket exists to be mounted, and a container must mount the whole directory to follow a restart of the agent. */

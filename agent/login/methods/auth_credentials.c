@@ -140,6 +140,7 @@ bool auth_file_is_to_be_removed(const char *path, bool follow, enum auth_removal
 void auth_check_removal(struct config_reader *r, const struct hcl_node *at, const char *path, const char *key,
                         enum auth_removal removal)
 {
+        cleanup_free char *where = config_where(at);
         bool is_memory = true;
 
         if (!path || removal != REMOVAL_UNSET || r->compat || r->depth != CONFIG_FULL || !config_flags()->is_check)
@@ -147,9 +148,10 @@ void auth_check_removal(struct config_reader *r, const struct hcl_node *at, cons
         if (access(path, F_OK) == 0 || errno != ENOENT || config_lies_in(path, CONFIG_CREDENTIALS_DIR))
                 return;
         if (fs_is_memory(path, &is_memory) == 0 && !is_memory)
-                config_warn(r, at,
-                            "%.200s is on a disk, so a new file there stays after reading; to delete it, set %s = true",
-                            path, key);
+                config_warn_since(
+                        r, 3, where,
+                        "%.200s is on a disk, so a new file there stays after reading; to delete it, set %s = true",
+                        path, key);
 }
 
 /* A file in memory would not have survived a reboot anyway. */
