@@ -109,7 +109,7 @@ def test_upgrade_keeps_the_socket(old_site, debs, drop_in, expected):
 
 
 def test_old_site_switches_to_the_group_under_a_running_program(old_site, debs, paste):
-    box, text = old_site, section_of("docs/CHANGELOG.md", "One socket for all programs")
+    box, text = old_site, section_of("docs/UPGRADING.md", "One socket for all programs")
     switch = TUTORIAL_EXPORT + blocks_in(text)[0]
     box.put("/etc/systemd/system/myapp.service", PROGRAM)
     box.sh(f"echo Backlog=77 >>{DROP_INS}/group.conf && systemctl daemon-reload && systemctl start myapp")

@@ -1,4 +1,4 @@
-"""The changelog's commands make a secret ID that was stored with a TPM independent of it. The TPM is swtpm, on a UNIX socket."""
+"""The upgrade page's commands make a secret ID that was stored with a TPM independent of it. The TPM is swtpm, on a UNIX socket."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def image(image):
 
 def test_secret_id_that_is_stored_again_survives_a_secure_boot_update(own_box, debs):
     box, lost = own_box.box, f"{STORE}/leasekeeper.lost.secret-id"
-    (store_again,) = blocks_in(section_of("docs/CHANGELOG.md", "If you followed the manual of 1.3.0"))
+    (store_again,) = blocks_in(section_of("docs/UPGRADING.md", "If you followed the manual of 1.3.0"))
     box.install(debs)
     own_box.provision()
     own_box.configure()

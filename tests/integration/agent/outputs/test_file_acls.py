@@ -340,11 +340,11 @@ def test_wider_default_acl_is_named_until_perms_let_it_decide(site):
 
 
 @pytest.mark.parametrize("site", ["root"], indirect=True)
-def test_changelog_lists_the_files_that_may_have_been_widened(site):
+def test_upgrade_page_lists_the_files_that_may_have_been_widened(site):
     site.blocks.append('listener "unix" { address = "@/agent.sock" }\n')
     widened = site.template(site.file("with space", TEMPLATES["plain"]), "backup = true")
     site.start(widened, site.template(site.file("private", TEMPLATES["private"]), "backup = true"))
-    script = code_of("docs/CHANGELOG.md", "curl -sS --unix-socket").replace("/run/leasekeeper/agent.sock", site.agent.socket)
+    script = code_of("docs/UPGRADING.md", "curl -sS --unix-socket").replace("/run/leasekeeper/agent.sock", site.agent.socket)
     lines = subprocess.check_output(["sh", "-c", script], text=True).splitlines()
     assert [line[line.index("/"):] for line in lines] == [str(widened), f"{widened}.bak"]
 
