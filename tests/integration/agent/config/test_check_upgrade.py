@@ -62,7 +62,7 @@ class Site:
             self.agent.configure(text)
         done = subprocess.run([PROGRAM, *self.agent.words, "-config", self.agent.config_file, "-check=live"], capture_output=True,
                               text=True, check=False, timeout=60, env={**base_env(), **(env or {})})
-        assert done.returncode == status, done.stdout + done.stderr
+        assert done.returncode == status and "Result: " in done.stdout, done.stdout + done.stderr
         assert (" 0 failing" in done.stdout) == (status != 1)
         return parse_rows(self.agent, done.stdout)
 
@@ -144,7 +144,9 @@ def test_file_that_would_be_closed_fails_until_its_readers_are_named(site, text)
     site.check(0)
     row = site.check(1, config())[str(path)]
     assert row.startswith("fails: ") and CLOSED in row
-    assert "the mode would change" in site.check(3, config('perms = "0600"'))[str(path)]
+    group = f'group = "{os.getegid()}"\n'
+    assert "covers every reader, and set perms" in site.check(1, config(group))[str(path)]
+    assert "the mode would change" in site.check(3, config(group + 'perms = "0600"'))[str(path)]
     path.chmod(0o600)
     site.check(0)
 
@@ -261,6 +263,14 @@ def test_socket_of_a_stopped_agent_gets_no_connection(site):
     with socket.create_server(site.agent.socket, family=socket.AF_UNIX) as unit:
         assert "upgrade" not in site.check(0)
         assert not select.select([unit], [], [], 0)[0]
+
+
+def test_agent_is_found_behind_a_link_to_its_state(site):
+    site.start(FROM_2, LISTENER + db())
+    (site.top / "link").symlink_to(site.agent.dir)
+    site.agent.edit(str(site.agent.state), f"{site.top}/link/state")
+    name, process = site.execute()
+    assert f"exec of {name}, PID {process.pid}" in site.check(1)
 
 
 def test_agent_on_another_socket_is_reported_as_not_checked(site):
