@@ -1,6 +1,7 @@
 """While an earlier release is running, -check=live names the upgrade steps that it can see. UPGRADING.md's commands work."""
 
 import os
+import re
 import select
 import shutil
 import socket
@@ -48,7 +49,8 @@ class Site:
         own = subprocess.check_output([PROGRAM, "--version"]).split()[-1]
         assert len(own) == len(version)
         copy = self.top / f"leasekeeperd-{version}"
-        copy.write_bytes(PROGRAM.read_bytes().replace(own + b"\0", version.encode() + b"\0"))
+        # A symbol version such as OPENSSL_3.0.0 must stay.
+        copy.write_bytes(re.sub(re.escape(own) + rb"\0(?<!_.{%d})" % (len(own) + 1), version.encode() + b"\0", PROGRAM.read_bytes()))
         copy.chmod(0o755)
         return str(copy)
 
