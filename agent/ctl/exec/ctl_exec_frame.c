@@ -17,9 +17,10 @@
  * just stays with its process.
  */
 
+/* The text begins with a capital letter, which rules out most lines without a call. */
 static bool starts_with(const struct exec_frame *f, const char *text)
 {
-        return strncasecmp(f->line, text, strlen(text)) == 0;
+        return (f->line[0] & ~('a' - 'A')) == text[0] && strncasecmp(f->line, text, strlen(text)) == 0;
 }
 
 static bool is_between(const struct exec_frame *f)

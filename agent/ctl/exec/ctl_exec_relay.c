@@ -19,7 +19,7 @@
 
 #define OWN_FDS     64 /* The relay leaves these for the agent's socket, the probe and the ports. */
 #define CHUNK       ((size_t)64 << 10)
-#define TURNS       16                  /* Chunks that one connection may copy before the others get their turn. */
+#define TURNS       16 /* Chunks of one connection, or accepts of one port, before the others get their turn. */
 #define LINGER_USEC (30 * USEC_PER_SEC) /* How long a client may stay after the program has closed its end. */
 #define SWEEP_USEC  USEC_PER_SEC
 #define WARN_USEC   (60 * USEC_PER_SEC)
@@ -37,11 +37,18 @@
 
 enum { CLIENT = EXEC_CLIENT, PROGRAM = EXEC_PROGRAM };
 
-/* What epoll has reported about one side of a link. It saves the reads that would find nothing. */
+/* The part of one chunk that the destination has not taken yet. */
+struct rest {
+        size_t len;
+        char bytes[];
+};
+
+/* One descriptor of the epoll set. Knowing its events saves the reads that would find nothing. */
 struct side {
-        struct link *link;
+        struct link *link; /* NULL: it is a listening socket, or belongs to the supervisor. */
+        struct rest *rest;
+        uint32_t events; /* All that epoll has reported. */
         bool is_readable;
-        bool hides_more; /* A short read may be followed by an end, an error or urgent data, without another event. */
 };
 
 struct link {
@@ -56,6 +63,7 @@ struct link {
         struct side sides[2];
         bool has_ended[2];    /* Nothing more is read from that side. */
         bool has_client_left; /* It has closed its end, so the program need not respond. */
+        bool is_due;          /* It has an event in this run. */
         struct exec_dialog dialog;
         size_t port; /* the index of its -relay */
         unsigned process;
@@ -65,6 +73,7 @@ struct link {
 struct exec_relay {
         const struct exec_sockets *sockets;
         int epoll_fd;
+        struct side listeners[EXEC_RELAYS_MAX], supervisor;
         LIST_HEAD(, link) links;
         size_t len, max_len;
         TAILQ_HEAD(, link) lines[EXEC_RELAYS_MAX];
@@ -87,6 +96,8 @@ static void forget(const struct exec_relay *r, struct link *l, int side)
         (void)epoll_ctl(r->epoll_fd, EPOLL_CTL_DEL, l->fds[side], NULL); /* A starting child may still share it. */
         close(l->fds[side]);
         l->fds[side] = -1;
+        mem_free(l->sides[side].rest);
+        l->sides[side] = (struct side){0};
 }
 
 /* After a failure, a reset tells the other side that it may not have received everything. */
@@ -111,7 +122,8 @@ static int watch(const struct exec_relay *r, struct link *l, int side, int opera
         struct epoll_event e = {.events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLPRI | EPOLLET,
                                 .data.ptr = &l->sides[side]};
 
-        l->sides[side] = (struct side){.link = l, .is_readable = true};
+        l->sides[side].link = l;
+        l->sides[side].is_readable = true;
         return epoll_ctl(r->epoll_fd, operation, l->fds[side], &e);
 }
 
@@ -219,13 +231,18 @@ static ssize_t send_last_status(int fd, char *line, size_t len)
         return -1;
 }
 
-static ssize_t pass_on(const struct exec_relay *r, const struct link *l, int from, char *bytes, size_t len)
+static ssize_t pass_on(struct exec_relay *r, struct link *l, int from, char *bytes, size_t len, int flags)
 {
         size_t status_len = r->wind_down_usec && from == PROGRAM ? exec_dialog_status_len(&l->dialog, bytes, len) : 0;
+        ssize_t n = status_len ? send_last_status(l->fds[CLIENT], bytes, status_len)
+                               : send(l->fds[!from], bytes, len, flags | MSG_NOSIGNAL);
 
-        if (status_len)
-                return send_last_status(l->fds[CLIENT], bytes, status_len);
-        return send(l->fds[!from], bytes, len, MSG_NOSIGNAL);
+        if (n < 0)
+                return n;
+        exec_dialog_follow(&l->dialog, from, bytes, (size_t)n);
+        if (from == PROGRAM && leads_to_target(r, l) && exec_frame_is_server_error(bytes, (size_t)n))
+                r->has_seen_error = true;
+        return n;
 }
 
 /* Some servers, such as Go's after a panic, close or reset the connection instead of responding with 5xx. */
@@ -237,41 +254,65 @@ static void on_end_of_stream(struct exec_relay *r, struct link *l, int from)
                 r->has_seen_error = true;
 }
 
-/* Bytes leave the source only after the destination has taken them, so a connection needs no buffer. Return: false: it has failed. */
+/* Return: as recv(). */
+static ssize_t receive(struct exec_relay *r, struct link *l, int from, char *chunk)
+{
+        struct side *s = &l->sides[from];
+        ssize_t len = recv(l->fds[from], chunk, CHUNK, 0);
+        /* A short read may be followed by an end, an error or urgent data, without another event. */
+        bool hides_more = s->events & ~(uint32_t)(EPOLLIN | EPOLLOUT);
+
+        s->is_readable = len > 0 && ((size_t)len == CHUNK || hides_more);
+        if (len == 0 || (len < 0 && errno != EAGAIN))
+                on_end_of_stream(r, l, from);
+        if (len == 0) {
+                l->has_ended[from] = true;
+                (void)shutdown(l->fds[!from], SHUT_WR);
+        }
+        return len;
+}
+
+/* Only a connection whose destination is full has a buffer. */
+static void keep_rest(struct side *s, const char *bytes, size_t len)
+{
+        if (len == 0) {
+                s->rest = mem_free(s->rest);
+                return;
+        }
+        if (!s->rest)
+                s->rest = mem_new(sizeof(*s->rest) + len);
+        memmove(s->rest->bytes, bytes, len);
+        s->rest->len = len;
+}
+
+/* Return: false if the link has failed. */
 static bool pump(struct exec_relay *r, struct link *l, int from)
 {
         static char chunk[CHUNK];
         struct side *s = &l->sides[from];
 
-        for (int turn = 0; s->is_readable && !l->has_ended[from]; turn++) {
+        for (int turn = 1; (s->rest || s->is_readable) && !l->has_ended[from]; turn++) {
+                /* If the source has closed, the last bytes can share a packet with the end of the stream. */
+                bool ends_next = turn < TURNS && (s->events & (EPOLLRDHUP | EPOLLERR)) == EPOLLRDHUP;
+                char *bytes = s->rest ? s->rest->bytes : chunk;
                 ssize_t n, len;
 
-                if (turn == TURNS)
-                        return watch(r, l, from, EPOLL_CTL_MOD) == 0; /* That reports the rest again. */
-                len = recv(l->fds[from], chunk, sizeof(chunk), MSG_PEEK);
-                if (len == 0 || (len < 0 && errno != EAGAIN))
-                        on_end_of_stream(r, l, from);
-                if (len < 0) {
-                        s->is_readable = false;
-                        return errno == EAGAIN;
-                }
-                if (len == 0) {
-                        l->has_ended[from] = true;
-                        (void)shutdown(l->fds[!from], SHUT_WR);
-                        break;
-                }
-                n = pass_on(r, l, from, chunk, (size_t)len);
-                if (n < 0 && errno == EAGAIN)
-                        break;
-                if (n < 0) { /* A program may answer and close before it has read the request, so its side goes on. */
+                if (turn > TURNS && !s->rest)
+                        return watch(r, l, from, EPOLL_CTL_MOD) == 0; /* That reports the unread bytes again. */
+                len = s->rest ? (ssize_t)s->rest->len : receive(r, l, from, chunk);
+                if (len <= 0)
+                        return len == 0 || errno == EAGAIN;
+                n = pass_on(r, l, from, bytes, (size_t)len, ends_next ? MSG_MORE : 0);
+                if (n < 0 && errno != EAGAIN) {
+                        /* A program may answer and close before it has read the request, so its side goes on. */
                         l->has_ended[from] = true;
                         return from == CLIENT;
                 }
-                exec_dialog_follow(&l->dialog, from, chunk, (size_t)n);
-                if (from == PROGRAM && leads_to_target(r, l) && exec_frame_is_server_error(chunk, (size_t)n))
-                        r->has_seen_error = true;
-                (void)recv(l->fds[from], chunk, (size_t)n, MSG_TRUNC);
-                s->is_readable = n < len || (size_t)len == sizeof(chunk) || s->hides_more;
+                if (n < 0) {
+                        keep_rest(s, bytes, (size_t)len);
+                        break;
+                }
+                keep_rest(s, bytes + n, (size_t)(len - n));
         }
         return true;
 }
@@ -279,7 +320,7 @@ static bool pump(struct exec_relay *r, struct link *l, int from)
 static void await_request(struct exec_relay *r, struct link *l)
 {
         char byte;
-        ssize_t n = recv(l->fds[CLIENT], &byte, 1, MSG_PEEK);
+        ssize_t n = l->sides[CLIENT].rest ? 1 : recv(l->fds[CLIENT], &byte, 1, MSG_PEEK);
 
         if (n > 0)
                 get_in_line(r, l);
@@ -342,6 +383,7 @@ static void accept_one(struct exec_relay *r, size_t port)
         struct link *l;
 
         if (client < 0) {
+                r->listeners[port].is_readable = errno != EAGAIN;
                 r->is_out_of_sockets = is_shortage(-errno);
                 if (r->is_out_of_sockets)
                         warn_of_shortage(r, -errno);
@@ -361,17 +403,20 @@ static void accept_one(struct exec_relay *r, size_t port)
 
 /* --- all connections --- */
 
-static bool accepts(const struct exec_relay *r, size_t port)
+static bool can_accept(const struct exec_relay *r, size_t port)
 {
+        if (port >= r->sockets->len || !r->listeners[port].is_readable)
+                return false;
         return is_served(r, port) && TAILQ_EMPTY(&r->lines[port]) && r->len < r->max_len && !r->is_out_of_sockets;
 }
 
-size_t exec_relay_poll_fds(const struct exec_relay *r, struct pollfd *fds)
+int exec_relay_wake_on(struct exec_relay *r, struct pollfd p)
 {
-        fds[0] = (struct pollfd){.fd = r->epoll_fd, .events = POLLIN};
-        for (size_t i = 0; i < r->sockets->len; i++)
-                fds[1 + i] = (struct pollfd){.fd = accepts(r, i) ? r->sockets->fds[i] : -1, .events = POLLIN};
-        return 1 + r->sockets->len;
+        struct epoll_event e = {.events = (uint32_t)p.events, .data.ptr = &r->supervisor};
+
+        if (p.fd < 0 || epoll_ctl(r->epoll_fd, EPOLL_CTL_MOD, p.fd, &e) == 0)
+                return 0;
+        return epoll_ctl(r->epoll_fd, EPOLL_CTL_ADD, p.fd, &e) < 0 ? -errno : 0;
 }
 
 static void sweep(struct exec_relay *r, uint64_t now)
@@ -383,6 +428,7 @@ static void sweep(struct exec_relay *r, uint64_t now)
                 if (now >= l->close_usec)
                         link_free(r, l, false);
         }
+        mem_trim(); /* Many slow clients may have had buffers. */
         r->is_out_of_sockets = false;
         r->sweep_usec = now + SWEEP_USEC;
 }
@@ -398,39 +444,42 @@ static void close_idle_links(struct exec_relay *r)
         }
 }
 
-void exec_relay_run(struct exec_relay *r, const struct pollfd *fds, size_t len)
+bool exec_relay_run(struct exec_relay *r, int timeout_ms)
 {
         struct epoll_event events[64];
         struct link *links[array_len(events)];
-        int n = fds[0].revents ? epoll_wait(r->epoll_fd, events, array_len(events), 0) : 0;
+        int n = epoll_wait(r->epoll_fd, events, array_len(events), timeout_ms);
         uint64_t now = clock_boottime_usec();
+        size_t len = 0;
 
+        r->supervisor.events = 0;
         for (int i = 0; i < n; i++) {
                 struct side *s = events[i].data.ptr;
 
+                s->events |= events[i].events;
                 s->is_readable = s->is_readable || (events[i].events & ~(uint32_t)EPOLLOUT);
-                s->hides_more = s->hides_more || (events[i].events & ~(uint32_t)(EPOLLIN | EPOLLOUT));
-                links[i] = s->link;
+                if (s->link && !s->link->is_due) { /* Both sides may report one link, and serving it may free it. */
+                        s->link->is_due = true;
+                        links[len++] = s->link;
+                }
         }
-        for (int i = 0; i < n; i++) {
-                bool is_last = true; /* Both sides may report one link, and serving it may free it. */
-
-                for (int later = i + 1; later < n; later++)
-                        is_last = is_last && links[later] != links[i];
-                if (is_last)
-                        serve(r, links[i]);
+        for (size_t i = 0; i < len; i++) {
+                links[i]->is_due = false;
+                serve(r, links[i]);
         }
-        for (size_t i = 1; i < len; i++) {
-                if (fds[i].revents && accepts(r, i - 1))
-                        accept_one(r, i - 1);
-        }
-        for (size_t i = 0; i < EXEC_RELAYS_MAX; i++)
+        for (size_t i = 0; i < EXEC_RELAYS_MAX; i++) {
                 advance_line(r, i, now);
+                for (int turn = 0; turn < TURNS && can_accept(r, i); turn++) {
+                        accept_one(r, i);
+                        advance_line(r, i, now);
+                }
+        }
         if (now >= r->sweep_usec)
                 sweep(r, now);
         if (r->wind_down_usec && now >= r->wind_down_usec + WIND_DOWN_IDLE_USEC)
                 close_idle_links(r);
         r->run_usec = now;
+        return r->supervisor.events != 0;
 }
 
 /* Return: the first limit of the wind-down that the last run has not seen. */
@@ -448,6 +497,8 @@ uint64_t exec_relay_due_usec(const struct exec_relay *r)
         uint64_t due = r->len || r->is_out_of_sockets ? r->sweep_usec : USEC_NEVER;
 
         for (size_t i = 0; i < EXEC_RELAYS_MAX; i++) {
+                if (can_accept(r, i))
+                        return 0;
                 if (is_served(r, i) && !TAILQ_EMPTY(&r->lines[i]) && r->redial_usec[i] < due)
                         due = r->redial_usec[i];
         }
@@ -551,7 +602,7 @@ void exec_relay_raise_limit(const struct exec_relay *r, bool is_raised)
 {
         const struct rlimit raised = {r->inherited_limit.rlim_max, r->inherited_limit.rlim_max};
 
-        if (r->epoll_fd >= 0)
+        if (r->inherited_limit.rlim_max > 0)
                 (void)setrlimit(RLIMIT_NOFILE, is_raised ? &raised : &r->inherited_limit);
 }
 
@@ -560,13 +611,20 @@ int exec_relay_open(const struct exec_sockets *sockets, struct exec_relay **ret)
         struct exec_relay *r = *ret = mem_new(sizeof(*r));
         struct rlimit limit;
 
-        *r = (struct exec_relay){.sockets = sockets, .epoll_fd = -1};
+        *r = (struct exec_relay){.sockets = sockets, .epoll_fd = epoll_create1(EPOLL_CLOEXEC)};
         for (size_t i = 0; i < EXEC_RELAYS_MAX; i++)
                 TAILQ_INIT(&r->lines[i]);
+        if (r->epoll_fd < 0)
+                return -errno;
         if (sockets->len == 0)
                 return 0;
-        r->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-        if (r->epoll_fd < 0 || getrlimit(RLIMIT_NOFILE, &r->inherited_limit) < 0)
+        for (size_t i = 0; i < sockets->len; i++) {
+                struct epoll_event e = {.events = EPOLLIN | EPOLLET, .data.ptr = &r->listeners[i]};
+
+                if (epoll_ctl(r->epoll_fd, EPOLL_CTL_ADD, sockets->fds[i], &e) < 0)
+                        return -errno;
+        }
+        if (getrlimit(RLIMIT_NOFILE, &r->inherited_limit) < 0)
                 return -errno;
         exec_relay_raise_limit(r, true);
         if (getrlimit(RLIMIT_NOFILE, &limit) < 0) /* A sandbox may have refused the change. */

@@ -31,8 +31,9 @@ struct exec_relay;
 int exec_relay_open(const struct exec_sockets *sockets, struct exec_relay **ret); /* 0, -errno; free *ret in both cases */
 struct exec_relay *exec_relay_free(struct exec_relay *r);                         /* takes and returns NULL */
 void exec_relay_switch(struct exec_relay *r, const struct exec_ports *target);    /* borrowed; NULL: new connections wait */
-size_t exec_relay_poll_fds(const struct exec_relay *r, struct pollfd *fds);       /* Fills up to 1 + EXEC_RELAYS_MAX. */
-void exec_relay_run(struct exec_relay *r, const struct pollfd *fds, size_t len);  /* Call it directly after poll(). */
+/* exec_relay_run() also waits for these events, until the descriptor is closed. It ignores a negative one. 0, -errno. */
+int exec_relay_wake_on(struct exec_relay *r, struct pollfd p);
+bool exec_relay_run(struct exec_relay *r, int timeout_ms); /* Waits, and relays. Return: whether such an event has occurred. */
 uint64_t exec_relay_due_usec(const struct exec_relay *r);
 bool exec_relay_is_busy(const struct exec_relay *r, const struct exec_ports *of); /* of NULL: of any process */
 bool exec_relay_has_http(const struct exec_relay *r, const struct exec_ports *of); /* plain HTTP/1 that was not upgraded */

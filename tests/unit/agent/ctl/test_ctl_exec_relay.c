@@ -1,5 +1,6 @@
 /* tests/unit/agent/ctl/test_ctl_exec_relay.c: the relay on loopback sockets. The test plays the clients and both processes in one thread. */
 #include <errno.h>
+#include <malloc.h>
 #include <netinet/tcp.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -42,6 +43,7 @@ struct client {
 
 static struct scene {
         unsigned seed, switches, moves;
+        bool refuses_send; /* The next send() finds its destination full. */
         struct exec_address address;
         struct exec_options options;
         struct exec_sockets sockets;
@@ -49,6 +51,18 @@ static struct scene {
         struct process processes[2], *target;
         struct client clients[CLIENTS];
 } s;
+
+ssize_t __real_send(int fd, const void *bytes, size_t len, int flags);
+ssize_t __wrap_send(int fd, const void *bytes, size_t len, int flags);
+
+ssize_t __wrap_send(int fd, const void *bytes, size_t len, int flags)
+{
+        if (!s.refuses_send)
+                return __real_send(fd, bytes, len, flags);
+        s.refuses_send = false;
+        errno = EAGAIN;
+        return -1;
+}
 
 static size_t pick(size_t below)
 {
@@ -69,11 +83,7 @@ static void send_at_once(int fd)
 
 static void turn(void)
 {
-        struct pollfd fds[1 + EXEC_RELAYS_MAX];
-        size_t len = exec_relay_poll_fds(s.relay, fds);
-
-        (void)poll(fds, len, 0);
-        exec_relay_run(s.relay, fds, len);
+        (void)exec_relay_run(s.relay, 0);
 }
 
 /* --- the messages --- */
@@ -535,6 +545,117 @@ static void only_a_dropped_request_of_the_target_is_an_error(void **state)
         (void)state;
 }
 
+/* AddressSanitizer has a heap of its own, so only the other builds count anything. */
+static size_t heap_in_use(void)
+{
+        return mallinfo2().uordblks;
+}
+
+/* Sends until neither the relay nor the kernel takes any more. Return: the number of bytes. */
+static size_t fill(int fd)
+{
+        static const char bytes[1 << 16];
+        size_t len = 0;
+
+        for (int refusals = 0; refusals < 100; turn()) {
+                ssize_t n = send(fd, bytes, sizeof(bytes), MSG_DONTWAIT);
+
+                assert_true(n > 0 || errno == EAGAIN);
+                refusals = n > 0 ? 0 : refusals + 1;
+                len += n > 0 ? (size_t)n : 0;
+        }
+        return len;
+}
+
+static void slow_reader_costs_one_chunk_until_it_has_caught_up(void **state)
+{
+        const size_t chunk_len = 64 << 10, slack = 8 << 10;
+        size_t idle, left;
+        int client, program;
+
+        open_scene(1);
+        client = s.clients[0].fd;
+        program = accept_first_client();
+        transfer(client, program, "ping");
+        idle = heap_in_use();
+        left = fill(program);
+        assert_in_range(heap_in_use(), 0, idle + chunk_len + slack);
+        for (uint64_t end = give_up_time(); left > 0; turn()) {
+                static char bytes[1 << 16];
+                ssize_t n = recv(client, bytes, sizeof(bytes), MSG_DONTWAIT);
+
+                assert_false(has_given_up(end) || n == 0);
+                left -= n > 0 ? (size_t)n : 0;
+        }
+        assert_in_range(heap_in_use(), 0, idle + slack);
+        close(program);
+        receive_to_the_end(client, "");
+        close_scene();
+        (void)state;
+}
+
+/* The request is no longer in the client's socket, but the old process has seen none of it. */
+static void buffered_request_moves_to_the_next_process(void **state)
+{
+        char bytes[sizeof(GET)] = "";
+        int client, old, next = -1;
+
+        open_scene(1);
+        client = s.clients[0].fd;
+        old = accept_first_client();
+        transfer(client, old, GET);
+        transfer(old, client, OK);
+        for (size_t i = 1; i < CLIENTS; i++) /* Only the first connection may move. */
+                assert_int_equal(shutdown(s.clients[i].fd, SHUT_WR), 0);
+        s.refuses_send = true;
+        assert_int_equal(write(client, GET, strlen(GET)), strlen(GET));
+        for (uint64_t end = give_up_time(); s.refuses_send; turn())
+                assert_false(has_given_up(end));
+        start_process(&s.processes[1]);
+        switch_to(&s.processes[1]);
+        receive_to_the_end(old, "");
+        for (uint64_t end = give_up_time(); recv(next, bytes, strlen(GET), MSG_DONTWAIT) <= 0; turn()) {
+                assert_false(has_given_up(end));
+                if (next < 0)
+                        next = accept4(s.processes[1].listener, NULL, NULL, SOCK_CLOEXEC);
+        }
+        assert_string_equal(bytes, GET);
+        close(old);
+        close(next);
+        close_scene();
+        (void)state;
+}
+
+/* The listening socket reports a long queue only once, and one run does not accept all of it. */
+static void long_queue_is_accepted_without_another_event(void **state)
+{
+        int clients[40];
+        size_t accepted = 0;
+
+        open_scene(1);
+        start_process(s.processes);
+        for (size_t i = 0; i < array_len(clients); i++)
+                clients[i] = connect_client();
+        turn();
+        assert_true(exec_relay_due_usec(s.relay) == USEC_NEVER);
+        switch_to(s.processes);
+        assert_int_equal(exec_relay_due_usec(s.relay), 0);
+        for (uint64_t end = give_up_time(); accepted < CLIENTS + array_len(clients); turn()) {
+                int program = accept4(s.processes[0].listener, NULL, NULL, SOCK_CLOEXEC);
+
+                assert_false(has_given_up(end));
+                if (program < 0)
+                        continue;
+                accepted++;
+                close(program);
+        }
+        assert_int_not_equal(exec_relay_due_usec(s.relay), 0);
+        for (size_t i = 0; i < array_len(clients); i++)
+                close(clients[i]);
+        close_scene();
+        (void)state;
+}
+
 static bool can_bind(struct sockaddr_in address, in_addr_t host, int reuses)
 {
         int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), result;
@@ -613,6 +734,9 @@ int main(void)
                 cmocka_unit_test(each_direction_ends_by_itself),
                 cmocka_unit_test(connection_that_cannot_move_is_classified_and_gets_its_end),
                 cmocka_unit_test(only_a_dropped_request_of_the_target_is_an_error),
+                cmocka_unit_test(slow_reader_costs_one_chunk_until_it_has_caught_up),
+                cmocka_unit_test(buffered_request_moves_to_the_next_process),
+                cmocka_unit_test(long_queue_is_accepted_without_another_event),
                 cmocka_unit_test(private_port_is_reserved_on_every_address),
                 cmocka_unit_test(refused_connection_is_reset),
                 cmocka_unit_test(clients_wait_while_descriptors_are_lacking),
