@@ -49,7 +49,11 @@ func (p *Pool) checkHolders(ctx context.Context) error {
 		return err
 	}
 	if c := connectionOf(conn.Conn()); c != nil {
+		c.setIdle(true) // The borrowed connection may be the holder that has ended, and no caller sees the error of this query.
 		c.session.FindEnded(ctx, holders, queryValue(conn.Conn().PgConn()))
+		if conn.Conn().IsClosed() {
+			c.session.OnEnd() // pgx finishes closing it in the background, which would be too late for this checkout.
+		}
 	}
 	conn.Release()
 	return p.rotator.TakeLoss()

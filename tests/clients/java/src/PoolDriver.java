@@ -29,6 +29,7 @@ public final class PoolDriver {
     private final AtomicLong failures = new AtomicLong();
     private final AtomicReference<String> firstError = new AtomicReference<>("");
     private final boolean clearsWarnings;
+    private final String schema; // If this is not null, each transaction begins with setSchema().
     private volatile boolean stopping;
 
     private PoolDriver(String mysqlScheme, String[] settings) {
@@ -38,6 +39,7 @@ public final class PoolDriver {
             keys.put(parts[0], parts[1]);
         }
         clearsWarnings = keys.containsKey("clears_warnings");
+        schema = keys.get("schema");
         HikariConfig config = new HikariConfig();
         config.setJdbcUrl(url(keys.get("server").equals("mysql") ? mysqlScheme : "postgresql", keys));
         config.setMaximumPoolSize(Integer.parseInt(keys.get("size")));
@@ -127,6 +129,9 @@ public final class PoolDriver {
 
     private String transaction(String sql) throws SQLException {
         try (Connection connection = pool.getConnection()) {
+            if (schema != null) {
+                connection.setSchema(schema);
+            }
             String value = Commands.query(connection, sql);
             connection.commit();
             return value;

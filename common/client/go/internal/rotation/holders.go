@@ -10,9 +10,10 @@ import (
 
 // These queries return the server's identity, a line feed, and a statement with which another connection can ask about the session.
 // A session's ID means nothing to another server behind the same address. None of the statements needs a privilege.
+// Unlike the function behind it, the view pg_stat_activity is often closed to applications.
 const (
 	PostgreSQLIdentity = "SELECT CONCAT(EXTRACT(EPOCH FROM pg_postmaster_start_time()), CHR(10), " +
-		"'SELECT CONCAT(COUNT(*)) FROM pg_stat_activity WHERE pid = ', pg_backend_pid())"
+		"'SELECT CONCAT(COUNT(*)) FROM pg_stat_get_activity(', pg_backend_pid(), ')')"
 	MySQLIdentity = "SELECT CONCAT(@@hostname, ':', @@port, ':', @@server_id, CHAR(10 USING utf8mb4), " +
 		"IF(VERSION() LIKE '%MariaDB%', 'SHOW EXPLAIN FOR ', 'EXPLAIN FOR CONNECTION '), CONNECTION_ID())"
 )
@@ -31,8 +32,9 @@ func (s *Session) Identify(identity string) {
 	s.server, s.aliveTest, _ = strings.Cut(identity, "\n")
 }
 
-// Count records the locks that a statement asks for or releases. If isPostgreSQL is false, the server may be of either kind.
-func (s *Session) Count(query string, isPostgreSQL bool) {
+// Count records the locks that a finished statement has asked for or released. If it has failed, as a cancelled wait does, its caller
+// does not rely on a new lock. If isPostgreSQL is false, the server may be of either kind.
+func (s *Session) Count(query string, isPostgreSQL bool, err error) {
 	if !MentionsLock(query) {
 		return
 	}
@@ -42,7 +44,9 @@ func (s *Session) Count(query string, isPostgreSQL bool) {
 	for _, call := range anyLockCall.FindAllStringSubmatch(query, -1) {
 		switch {
 		case call[1] != "":
-			s.taken.Add(1)
+			if err == nil {
+				s.taken.Add(1)
+			}
 		case call[2] != "":
 			s.taken.Store(0)
 		case s.taken.Load() > 0:

@@ -19,9 +19,20 @@ func TestCountFollowsOnlyCalls(t *testing.T) {
 		"SELECT pg_advisory_lock(1), pg_advisory_unlock_all(), get_lock2": 0,
 	} {
 		var session Session
-		if session.Count(query, false); session.taken.Load() != want {
+		if session.Count(query, false, nil); session.taken.Load() != want {
 			t.Errorf("%s: got %d", query, session.taken.Load())
 		}
+	}
+}
+
+func TestFailedStatementTakesNoLockAndKeepsTheOthers(t *testing.T) {
+	var session Session
+	session.Count("SELECT pg_advisory_lock(1)", true, nil)
+	if session.Count("SELECT pg_advisory_lock(2)", true, context.Canceled); session.taken.Load() != 1 {
+		t.Errorf("got %d after a failed wait", session.taken.Load())
+	}
+	if session.Count("SELECT pg_advisory_unlock(1)", true, context.Canceled); session.taken.Load() != 0 {
+		t.Errorf("got %d after a failed release", session.taken.Load())
 	}
 }
 
@@ -32,7 +43,7 @@ func TestOnlyTheHoldersOwnServerCanReportItsEnd(t *testing.T) {
 	retire()
 	holder := &Session{rotator: rotator, version: &version{}, retired: retired, markUnkept: func() {}}
 	holder.Identify("first\ntest")
-	holder.Count("SELECT pg_advisory_lock(1)", true)
+	holder.Count("SELECT pg_advisory_lock(1)", true, nil)
 
 	for _, step := range []struct {
 		server, count string

@@ -12,9 +12,9 @@ import java.util.Objects;
  * @param aliveTest a statement for another connection to that server; if the session has ended, it returns 0 or fails with 1094
  */
 record SessionId(String server, String aliveTest) {
-    // None of these statements needs a privilege.
+    // None of these statements needs a privilege. Unlike the function behind it, the view pg_stat_activity is often closed.
     private static final String POSTGRESQL_QUERY = "SELECT EXTRACT(EPOCH FROM pg_postmaster_start_time()), "
-            + "CONCAT('SELECT COUNT(*) FROM pg_stat_activity WHERE pid = ', pg_backend_pid())";
+            + "CONCAT('SELECT COUNT(*) FROM pg_stat_get_activity(', pg_backend_pid(), ')')";
     private static final String MYSQL_QUERY = "SELECT CONCAT(@@hostname, ':', @@port, ':', @@server_id), "
             + "CONCAT(IF(VERSION() LIKE '%MariaDB%', 'SHOW EXPLAIN FOR ', 'EXPLAIN FOR CONNECTION '), CONNECTION_ID())";
 

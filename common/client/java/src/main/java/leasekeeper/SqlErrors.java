@@ -95,6 +95,11 @@ final class SqlErrors {
         return PRIVILEGE_STATE.matcher(state(e)).matches() || MYSQL_PRIVILEGE.contains(e.getErrorCode());
     }
 
+    /** Whether PostgreSQL has refused only this statement. During a login, the same state refuses the user. */
+    static boolean forbidsStatement(SQLException e) {
+        return state(e).equals("42501");
+    }
+
     /** Whether the statement of {@link Locks#userTest} has failed because the session's user no longer exists. */
     static boolean saysUserIsDropped(SQLException e) {
         return state(e).equals(POSTGRESQL_UNDEFINED_OBJECT) || e.getErrorCode() == MYSQL_NO_SUCH_GRANT;
