@@ -91,8 +91,10 @@ struct runner_run *render_run_command(const struct target *t, runner_fn on_end, 
         const struct output_context *ctx = &t->group->all->ctx;
         char **env = command_environment(&ctx->config->vault);
         struct runner_command command = render_program(cfg->command, (const char *const *)env);
+        cleanup_free char *key = action_id(cfg->command);
         struct runner_run *run;
 
+        command.key = key;
         command.timeout_usec = cfg->command_usec;
         run = runner_run(ctx->runner, &command, on_end, arg);
         child_config_free_list(env);

@@ -122,10 +122,15 @@ static void on_frame(struct wire_text *frame, void *arg)
         end.exit_code = (int)wire_number(frame);
         end.signo = (int)wire_number(frame);
         end.timed_out = wire_number(frame);
+        end.survivor = (pid_t)wire_number(frame);
         end.is_own_output = wire_number(frame);
         end.output = wire_bytes(frame, &end.output_len);
-        if (kind == WIRE_ENDED && !frame->damaged && run) /* else it was dropped meanwhile */
+        if (kind != WIRE_ENDED || frame->damaged)
+                return;
+        if (run)
                 end_run(run, &end);
+        else if (end.survivor && !end.error)
+                log_warn("process %d of a removed hook cannot be killed; end it as root", (int)end.survivor);
 }
 
 /*
@@ -237,11 +242,17 @@ char *runner_end_trouble(const struct runner_end *end)
         const char *line = last_line(end, &len);
         cleanup_free char *what = NULL;
 
+        if (end->error && end->survivor)
+                return mem_printf("it was not started, because process group %d of its previous run cannot be killed; "
+                                  "end that group as root",
+                                  (int)end->survivor);
         if (end->error)
                 return mem_printf("it could not be started: %s", end->error == -EPIPE
                                                                          ? "the helper that runs programs is gone"
                                                                          : strerror(-end->error));
-        if (end->timed_out)
+        if (end->survivor)
+                what = mem_printf("timed out, and process %d cannot be killed", (int)end->survivor);
+        else if (end->timed_out)
                 what = mem_strdup("timed out");
         else if (end->signo)
                 what = mem_printf("killed by signal %d", end->signo);

@@ -17,7 +17,7 @@ enum wire_kind {
         WIRE_RUN = 1, /* to the helper: id, command */
         WIRE_SIGNAL,  /* id, signal's number */
         WIRE_STOP,    /* id: as at a timeout */
-        WIRE_ENDED,   /* to the agent: id, error, exit code, signal, timed out, is_own_output, output */
+        WIRE_ENDED,   /* to the agent: id, error, exit code, signal, timed out, survivor, is_own_output, output */
 };
 
 /* What stands in a frame, read piece by piece. */
