@@ -8,7 +8,6 @@
 struct unit_credentials;
 struct credential_rule;
 struct health;
-struct listeners;
 struct output_context;
 struct secret;
 struct sockaddr_un;
@@ -22,8 +21,6 @@ struct unit_credentials *unit_credentials_free(struct unit_credentials *c);
 void unit_credentials_look(struct unit_credentials *c); /* the configuration is another one */
 void unit_credentials_troubles(const struct unit_credentials *c, struct health *h);
 
-/* Return: borrowed: the first block that matches, or NULL. */
-const struct credential_rule *unit_credentials_find_rule(const struct listeners *all, const char *id, const char *unit);
 /* Return: new: the credential that a rule makes from a secret's data; NULL, with the reason in ret_why (new). */
 struct secret *unit_credentials_text(const struct credential_rule *rule, const struct secret *data, char **ret_why);
 /* Pure: unit and ID in the name that systemd binds to, "\0RANDOM/unit/UNIT/ID". Both new; false: it is no such name. */

@@ -148,7 +148,6 @@ void config_hooks_done(struct config_hooks *hooks)
                 mem_free(h->argv);
                 mem_free(h->pid_file);
                 mem_free(h->unit);
-                mem_free((void *)h->credential_ids);
                 mem_free(h->text);
         }
         mem_free(hooks->items);

@@ -16,6 +16,8 @@
 #include "common/secret.h"
 #include "common/utf8.h"
 
+#define QUOTED_MAX 400 /* bytes of the agent's own output in an error */
+
 struct runner {
         pid_t pid;
         int fd; /* until it is attached */
@@ -266,5 +268,5 @@ char *runner_end_trouble(const struct runner_end *end)
         if (!end->is_own_output)
                 return mem_printf("%s; the log has its output", what);
         /* Health and status are JSON. A path may use another encoding, and the cut may split a character. */
-        return utf8_repair(mem_printf("%s: %.*s", what, (int)(len < 200 ? len : 200), line));
+        return utf8_repair(mem_printf("%s: %.*s", what, (int)(len < QUOTED_MAX ? len : QUOTED_MAX), line));
 }

@@ -2,24 +2,22 @@
 #include "agent/runner/runner_unit.h"
 
 #include <errno.h>
-#include <fnmatch.h>
-#include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <systemd/sd-bus.h>
 #include <unistd.h>
 
 #include "agent/runner/runner.h"
 #include "agent/runner/runner_helper.h"
+#include "agent/runner/runner_service.h"
 #include "common/mem.h"
 
-#define MANAGER_NAME "org.freedesktop.systemd1"
-#define MANAGER_PATH "/org/freedesktop/systemd1"
-#define MANAGER      MANAGER_NAME ".Manager"
-#define UNIT         MANAGER_NAME ".Unit"
-#define SERVICE      MANAGER_NAME ".Service"
+#define MANAGER MANAGER_NAME ".Manager"
+
+#define ADD_RESTART "a reload would not renew the unit's secret, so add \"restart\" to the verbs of the polkit rule"
+#define SET_ACTION                                                                                                     \
+        "the agent cannot see %s, which the unit reads when it starts; set action = \"restart\" if that is a link to " \
+        "the secret, and otherwise action = \"reload-or-restart\""
 
 static const char *const methods[] = {"ReloadOrRestartUnit",    "ReloadUnit", "RestartUnit", "TryRestartUnit",
                                       "ReloadOrTryRestartUnit", "StartUnit"};
@@ -88,191 +86,115 @@ static const char *method_of(const char *action)
         return methods[i];
 }
 
-/* --- whether a reload would leave the unit with the old secret --- */
-
-/* The source may be a pattern or a directory of credentials, and the output may be a directory too. */
-static bool paths_overlap(const char *source, const char *output)
+static const char *reason_of(const sd_bus_error *error, int r)
 {
-        size_t len = strlen(output);
-
-        if (strncmp(source, output, len) == 0 && (source[len] == '\0' || source[len] == '/'))
-                return true;
-        return fnmatch(source, output, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
-}
-
-static bool is_among_files(const char *source, const char *const *files)
-{
-        char real_source[PATH_MAX], real_file[PATH_MAX];
-        bool exists = realpath(source, real_source) != NULL;
-
-        for (; files && *files; files++) {
-                if (paths_overlap(source, *files))
-                        return true;
-                if (exists && realpath(*files, real_file) && paths_overlap(real_source, real_file))
-                        return true;
-        }
-        return false;
-}
-
-/* systemd searches these directories for a relative source, and for the pattern of an import. */
-static bool is_in_credential_store(const char *name, const char *const *files)
-{
-        static const char *const stores[] = {"/etc/credstore", "/run/credstore"};
-
-        for (size_t i = 0; i < array_len(stores); i++) {
-                cleanup_free char *path = mem_printf("%s/%s", stores[i], name);
-
-                if (is_among_files(path, files))
-                        return true;
-        }
-        return false;
-}
-
-/* Our sandbox may hide the source, and a needless restart does less harm than a revoked secret. */
-static bool may_be_socket(const char *source)
-{
-        struct stat st;
-
-        return stat(source, &st) < 0 || S_ISSOCK(st.st_mode);
-}
-
-static bool is_our_credential(const struct runner_command *c, const char *id, const char *source)
-{
-        if (*source != '/')
-                return is_in_credential_store(source, c->files);
-        for (const char *const *ours = c->credential_ids; ours && *ours; ours++)
-                if (strcmp(*ours, id) == 0 && may_be_socket(source))
-                        return true;
-        return is_among_files(source, c->files);
-}
-
-/* Return: 1, and ret is inside the list; 0 if this version of systemd does not have the property; -errno. */
-static int open_list(sd_bus *bus, const char *object, const char *property, const char *type, sd_bus_error *error,
-                     sd_bus_message **ret)
-{
-        int r = sd_bus_get_property(bus, MANAGER_NAME, object, SERVICE, property, error, ret, type);
-
-        if (sd_bus_error_has_name(error, SD_BUS_ERROR_UNKNOWN_PROPERTY)) {
-                sd_bus_error_free(error);
-                return 0;
-        }
-        return r < 0 ? r : sd_bus_message_enter_container(*ret, 'a', type + 1);
-}
-
-/* Return: 1 if EnvironmentFile= names one of the files; 0; -errno. */
-static int find_environment_file(sd_bus *bus, const char *object, const struct runner_command *c, sd_bus_error *error)
-{
-        __attribute__((cleanup(sd_bus_message_unrefp))) sd_bus_message *list = NULL;
-        int r = open_list(bus, object, "EnvironmentFiles", "a(sb)", error, &list);
-        const char *path;
-        int is_optional;
-
-        while (r > 0 && (r = sd_bus_message_read(list, "(sb)", &path, &is_optional)) > 0)
-                if (is_among_files(path, c->files))
-                        return 1;
-        return r;
-}
-
-/* Return: 1 if LoadCredential= (systemd 247) names one of the files or credentials; 0; -errno. */
-static int find_credential(sd_bus *bus, const char *object, const struct runner_command *c, sd_bus_error *error)
-{
-        __attribute__((cleanup(sd_bus_message_unrefp))) sd_bus_message *list = NULL;
-        int r = open_list(bus, object, "LoadCredential", "a(ss)", error, &list);
-        const char *id, *source;
-
-        while (r > 0 && (r = sd_bus_message_read(list, "(ss)", &id, &source)) > 0)
-                if (is_our_credential(c, id, source))
-                        return 1;
-        return r;
-}
-
-/* Return: 1 if ImportCredential= (systemd 254) matches one of the files; 0; -errno. */
-static int find_import(sd_bus *bus, const char *object, const struct runner_command *c, sd_bus_error *error)
-{
-        __attribute__((cleanup(sd_bus_message_unrefp))) sd_bus_message *list = NULL;
-        int r = open_list(bus, object, "ImportCredential", "as", error, &list);
-        const char *pattern;
-
-        while (r > 0 && (r = sd_bus_message_read(list, "s", &pattern)) > 0)
-                if (is_in_credential_store(pattern, c->files))
-                        return 1;
-        return r;
-}
-
-/* Return: 1 if "reload-or-restart" would reload the unit; 0 if it would start or restart the unit; -errno. */
-static int would_reload(sd_bus *bus, const char *object, sd_bus_error *error)
-{
-        char *state = NULL;
-        int can_reload = 0;
-        int r = sd_bus_get_property_trivial(bus, MANAGER_NAME, object, UNIT, "CanReload", error, 'b', &can_reload);
-
-        if (r < 0 || !can_reload)
-                return r < 0 ? r : 0;
-        r = sd_bus_get_property_string(bus, MANAGER_NAME, object, UNIT, "ActiveState", error, &state);
-        if (r >= 0)
-                r = strcmp(state, "inactive") != 0 && strcmp(state, "failed") != 0;
-        free(state);
-        return r;
-}
-
-/*
- * polkit sees a restart as another verb, so the action changes only if it would really reload the unit.
- * Return: 1 if the unit must be restarted instead; 0; -errno.
- */
-static int needs_restart(sd_bus *bus, const struct runner_command *c, sd_bus_error *error)
-{
-        char *object = NULL;
-        int r;
-
-        if ((!c->files && !c->credential_ids) || fnmatch("*.service", c->unit, 0) != 0)
-                return 0;
-        r = sd_bus_path_encode(MANAGER_PATH "/unit", c->unit, &object);
-        if (r >= 0)
-                r = would_reload(bus, object, error);
-        if (r > 0) {
-                r = find_environment_file(bus, object, c, error);
-                if (r == 0)
-                        r = find_credential(bus, object, c, error);
-                if (r == 0)
-                        r = find_import(bus, object, c, error);
-        }
-        free(object);
-        return r;
+        return error->message ? error->message : strerror(-r);
 }
 
 /* --- the action --- */
 
-int program_unit(const struct runner_command *c)
+static int act(sd_bus *bus, const struct runner_command *c, const struct service *service)
 {
-        sd_bus_error error = SD_BUS_ERROR_NULL;
-        const char *unit = c->unit, *action = c->action;
+        __attribute__((cleanup(sd_bus_error_free))) sd_bus_error error = SD_BUS_ERROR_NULL;
+        /* polkit sees a restart as another verb, so the action changes only if it would really reload the unit. */
+        bool replaces_reload = service->is_running && service->needs_restart;
+        const char *unit = c->unit, *action = replaces_reload ? "restart" : c->action;
         struct job job = {0};
-        sd_bus *bus = NULL;
-        int r = sd_bus_open_system(&bus);
-        bool replaces_reload;
+        int r, code = 1;
 
-        if (r >= 0)
-                r = needs_restart(bus, c, &error);
-        replaces_reload = r > 0;
-        if (replaces_reload) {
-                action = "restart";
+        if (replaces_reload)
                 dprintf(STDERR_FILENO, "%s reads the secret only when it starts, so it needs a restart\n", unit);
-        }
-        if (r >= 0)
-                r = begin(bus, method_of(action), unit, &job, &error);
+        r = begin(bus, method_of(action), unit, &job, &error);
         if (r >= 0)
                 r = wait_for(bus, &job);
-        if (r == -EACCES && replaces_reload)
-                dprintf(STDERR_FILENO,
-                        "restart of %s: access denied; a reload would not renew the unit's secret, so add "
-                        "\"restart\" to the verbs of the polkit rule\n",
-                        unit);
-        else if (r < 0)
-                dprintf(STDERR_FILENO, "%s of %s: %s\n", action, unit, error.message ? error.message : strerror(-r));
-        else if (strcmp(job.result, "done") != 0)
+        if (r == -EACCES && replaces_reload) {
+                dprintf(STDERR_FILENO, "restart of %s: access denied; " ADD_RESTART "\n", unit);
+        } else if (r < 0) {
+                dprintf(STDERR_FILENO, "%s of %s: %s\n", action, unit, reason_of(&error, r));
+        } else if (strcmp(job.result, "done") != 0) {
                 dprintf(STDERR_FILENO, "%s of %s: the job ended with \"%s\"; see its journal\n", action, unit,
                         job.result);
-        else
-                return 0;
+        } else if (service->is_running && service->hidden_path) {
+                dprintf(STDERR_FILENO, "the unit was reloaded, but " SET_ACTION "\n", service->hidden_path);
+                code = RUNNER_EXIT_UNDECIDED;
+        } else {
+                code = 0;
+        }
+        mem_free(job.path);
+        mem_free(job.result);
+        return code;
+}
+
+int program_unit(const struct runner_command *c)
+{
+        __attribute__((cleanup(sd_bus_error_free))) sd_bus_error error = SD_BUS_ERROR_NULL;
+        __attribute__((cleanup(sd_bus_close_unrefp))) sd_bus *bus = NULL;
+        __attribute__((cleanup(service_done))) struct service service = {0};
+        int r = sd_bus_open_system(&bus);
+
+        if (r >= 0 && (c->delivery.files || c->delivery.blocks))
+                r = service_examine(bus, c->unit, &c->delivery, &error, &service);
+        if (r >= 0)
+                return act(bus, c, &service);
+        dprintf(STDERR_FILENO, "%s of %s: %s\n", c->action, c->unit, reason_of(&error, r));
         return 1;
+}
+
+/* --- the check --- */
+
+/*
+ * polkit lets only root ask about a unit and a verb. But systemd asks polkit before it validates a job, and it rejects the job
+ * mode "isolate" for every action except "start". Such a request therefore shows the permission, and never becomes a job.
+ * Return: 0 if the action is permitted; -EACCES if it is not; another -errno.
+ */
+static int probe(sd_bus *bus, const char *unit, const char *action, sd_bus_error *error)
+{
+        int r;
+
+        if (strcmp(action, "start") == 0)
+                return sd_bus_error_set_const(error, SD_BUS_ERROR_NOT_SUPPORTED,
+                                              "the permission to start a unit cannot be tested without starting it");
+        r = sd_bus_call_method(bus, MANAGER_NAME, MANAGER_PATH, MANAGER, method_of(action), error, NULL, "ss", unit,
+                               "isolate");
+        if (!sd_bus_error_has_name(error, SD_BUS_ERROR_INVALID_ARGS))
+                return r < 0 ? r : 0;
+        sd_bus_error_free(error);
+        return 0;
+}
+
+int runner_unit_check(const char *unit, const char *action, const struct runner_delivery *delivery, char **ret_why)
+{
+        __attribute__((cleanup(sd_bus_error_free))) sd_bus_error error = SD_BUS_ERROR_NULL;
+        __attribute__((cleanup(sd_bus_close_unrefp))) sd_bus *bus = NULL;
+        __attribute__((cleanup(service_done))) struct service service = {0};
+        int r = sd_bus_open_system(&bus);
+
+        if (r >= 0)
+                r = service_examine(bus, unit, delivery, &error, &service);
+        if (r < 0) {
+                *ret_why = mem_printf("systemd cannot be asked: %s", reason_of(&error, r));
+                return r;
+        }
+        if (service.hidden_path) {
+                *ret_why = mem_printf(SET_ACTION, service.hidden_path);
+                return 1;
+        }
+        /* A stopped unit is started by the hook's own action, and needs the restart from then on. */
+        if (!service.needs_restart || !service.is_running)
+                r = probe(bus, unit, action, &error);
+        if (r == -EACCES) {
+                *ret_why = mem_printf("polkit refuses the verb \"%s\" on %s to user %u; add both to the polkit rule",
+                                      action, service.name, (unsigned)geteuid());
+                return 1;
+        }
+        if (r >= 0 && service.needs_restart)
+                r = probe(bus, unit, "restart", &error);
+        if (r == -EACCES) {
+                *ret_why = mem_printf("polkit refuses a restart of %s to user %u; " ADD_RESTART, service.name,
+                                      (unsigned)geteuid());
+                return 1;
+        }
+        if (r < 0)
+                *ret_why = mem_strdup(reason_of(&error, r));
+        return r;
 }

@@ -1,5 +1,7 @@
 """Outputs under the packaged unit reach their readers: a hook renews what a unit reads at its start, and the sandbox hides nothing."""
 
+import json
+
 import pytest
 
 from box import SUITE, wait_until
@@ -10,6 +12,8 @@ ALIAS = "/etc/systemd/system/alias.service"
 OUT = "/run/leasekeeper/out"
 CREDENTIALS = "/run/leasekeeper/credential.sock"
 STORE = "/run/credstore"
+HIDDEN = "/etc/hidden"  # Only root can search it, like /etc/credstore.
+LINKS = "/etc/app.d"
 RELOAD = "ExecReload=/bin/sh -c 'echo reload >>/run/app.log'"
 HOOK = 'on_change { unit = "app.service" }'
 ENV_FILE = f'file "{OUT}/app.env" {{ format = "env" }}'
@@ -35,10 +39,12 @@ def configure(d, blocks):
 def site(deployed):
     d = deployed
     d.box.sh(f"sed s/nginx/app/ /usr/share/doc/leasekeeper/examples/leasekeeper-hooks.rules >{RULES}")
+    d.box.sh(f"install -d -m 0700 {HIDDEN} /etc/credstore && echo other >{HIDDEN}/file && ln -s {CREDENTIALS} /etc/credstore/linked")
+    d.box.sh(f"install -d {LINKS} && ln -s {OUT}/app.env {LINKS}/a.env && ln -s {OUT}/app.env /etc/credstore/app-env")
     yield d
     configure(d, "")
     d.box.sh(f"systemctl stop app; rm -f /etc/systemd/system/app.service {ALIAS} /etc/default/app /run/app.log /run/app.seen {RULES}")
-    d.box.sh("systemctl daemon-reload")
+    d.box.sh(f"rm -r {HIDDEN} {LINKS} /etc/credstore/linked /etc/credstore/app-env && systemctl daemon-reload")
     d.start()
 
 
@@ -64,6 +70,12 @@ HOOKS = {
     "credential from a directory": (secret(f'directory "{OUT}/app" {{ }}', HOOK), f"LoadCredential=user:{OUT}/app/username", "start"),
     "alias of the unit": (secret(HOOK.replace("app.", "alias.")) + credential("app.service"),
                           f"LoadCredential=user:{CREDENTIALS}", "start"),
+    "alias that another block matches": (
+        secret(HOOK.replace("app.", "alias.")) + credential("alias.service", "db") + credential("app.service"),
+        f"LoadCredential=user:{CREDENTIALS}", "start"),
+    "hidden link to the socket": (secret(HOOK) + credential("app.service"), "LoadCredential=user:/etc/credstore/linked", "start"),
+    "link that a pattern matches": (secret(ENV_FILE, HOOK), f"EnvironmentFile={LINKS}/*.env", "start"),
+    "same ID from a hidden file": (secret(HOOK) + credential("*.service"), f"LoadCredential=user:{HIDDEN}/file", "reload"),
     "same ID from a file": (secret(HOOK) + credential("other.service"), "LoadCredential=user:/etc/passwd", "reload"),
     "file that the program reads": (secret(ENV_FILE, HOOK), f"EnvironmentFile={OUT}/db.env", "reload"),
     "credential that is not loaded": (secret(HOOK) + credential("a*.service"), "", "reload"),
@@ -85,7 +97,7 @@ def test_default_action_restarts_only_a_unit_that_a_reload_would_not_serve(site,
 @pytest.mark.parametrize(("pattern", "matches"), [("app.*", True), ("app.env:renamed", True), ("other.*", False)])
 def test_unit_that_imports_the_secret_is_restarted(site, pattern, matches):
     """The systemd of Debian 12 ignores the setting."""
-    site.box.sh(f"install -d -o leasekeeper -m 0700 {STORE}")
+    site.box.sh(f"install -d -o leasekeeper -m 0700 {STORE} && chmod 0755 /etc/credstore")
     site.box.drop_in("leasekeeperd.service", f"[Service]\nReadWritePaths=-{STORE}\n")
     listing = "ExecStartPost=/bin/sh -c 'cat $$CREDENTIALS_DIRECTORY/app.env $$CREDENTIALS_DIRECTORY/renamed >/run/app.seen; true'"
     start_app(site, secret(f'file "{STORE}/app.env" {{ format = "env" }}', HOOK), f"ImportCredential={pattern}\n{listing}\n{RELOAD}")
@@ -93,6 +105,73 @@ def test_unit_that_imports_the_secret_is_restarted(site, pattern, matches):
     is_imported = matches and SUITE != "bookworm"
     assert site.box.sh("cat /run/app.log") == ("start\n" if is_imported else "reload\n")
     assert site.box.sh("cat /run/app.seen") == (site.box.sh(f"cat {STORE}/app.env") if is_imported else "")
+
+
+@pytest.mark.parametrize(("unit", "source", "expected"), [
+    ("app.service", CREDENTIALS, "start"), ("app.service", "/etc/credstore/linked", "start"),
+    ("other.service", f"{HIDDEN}/file", "reload")])
+def test_unit_that_started_before_the_agent_follows_its_credential_block(site, unit, source, expected):
+    start_app(site, secret(HOOK) + credential(unit), f"LoadCredential=user:{source}\n{RELOAD}")
+    site.box.sh("systemctl restart leasekeeperd && leasekeeper rotate app && leasekeeper wait -strict -timeout 60s")
+    assert site.box.sh("cat /run/app.log") == f"{expected}\n"
+
+
+def check(d):
+    """Return the verdict and the reasons in the live check's row for the unit."""
+    done = d.box.try_sh(f"runuser -u leasekeeper -- leasekeeperd -config {CONFIG} -check=live")
+    rows = [" ".join(line.split()[2:]) for line in done.stdout.splitlines() if line.startswith("unit ")]
+    assert len(rows) == 1, done.stdout + done.stderr
+    return rows[0]
+
+
+@pytest.mark.ci
+def test_hidden_link_to_a_file_keeps_the_lease_until_the_action_is_set(site):
+    d = site
+    start_app(d, secret(ENV_FILE, HOOK), f"LoadCredential=app-env\n{RELOAD}")
+    user = d.box.sh(f". {OUT}/app.env && printf %s $USERNAME")
+    advice = "the agent cannot see /etc/credstore/app-env"
+    assert check(d).startswith(f"fails: {advice}")
+    d.box.sh("leasekeeper rotate app")
+    wait_until("the report", lambda: advice in health(d))
+    assert "next try by" in health(d)
+    assert d.box.try_sh("leasekeeper wait -timeout 3s").returncode != 0  # That is three times the grace period.
+    assert user in d.stand.users() and set(d.box.sh("cat /run/app.log").split()) == {"reload"}
+    d.box.sh(f"""sed -i '/on_change/s/"app.service"/& action = "restart"/' {CONFIG} && leasekeeper reload""")
+    wait_until("the old user to be dropped", lambda: user not in d.stand.users())
+    assert d.box.sh("tail -n 1 /run/app.log") == "start\n"
+    assert check(d) == "ok"
+
+
+def permit(d, *verbs):
+    d.box.sh(f"sed -i '/verbs =/s/\\[.*]/{json.dumps(verbs)}/' {RULES}")
+
+
+@pytest.mark.parametrize("case", ["environment file", "template with the hook", "template of the secret", "alias of the unit"])
+def test_check_sees_a_rule_without_restart(site, case):
+    blocks, setting, _ = HOOKS[case]
+    start_app(site, blocks, f"{setting}\n{RELOAD}")
+    assert check(site) == "ok"
+    permit(site, "reload-or-restart")
+    wait_until("the refusal", lambda: check(site).startswith("fails: polkit refuses a restart of app.service"))
+    assert site.box.sh("cat /run/app.log") == ""
+
+
+@pytest.mark.parametrize("action", ["reload-or-restart", "reload", "restart", "try-restart", "reload-or-try-restart", "start"])
+def test_check_changes_no_unit(site, action):
+    """Even a unit that may be isolated gets no job, whether it runs or not."""
+    start_app(site, secret(HOOK), f"{RELOAD}\n[Unit]\nAllowIsolate=yes")
+    site.box.sh(f"""sed -i '/on_change/s/"app.service"/& action = "{action}"/' {CONFIG}""")
+    untested = "not checked: the permission to start a unit cannot be tested without starting it"
+    permit(site, "stop")
+    refusal = untested if action == "start" else f'fails: polkit refuses the verb "{action}" on app.service'
+    wait_until("the refusal", lambda: check(site).startswith(refusal))
+    permit(site, action)
+    permission = untested if action == "start" else "ok"
+    wait_until("the permission", lambda: check(site) == permission)
+    assert site.box.is_active("app")
+    site.box.sh("systemctl stop app")
+    assert check(site) == permission
+    assert not site.box.is_active("app") and site.box.sh("cat /run/app.log") == ""
 
 
 def test_unit_without_a_reload_needs_no_other_polkit_verb(site):

@@ -48,8 +48,8 @@ def site(stand):
 
 
 def start(agent, first, second):
-    blocks = [f'template {{ destination = "{agent.out}/{name}"  contents = "x"  {action} }}' for name, action in (("a", first), ("b", second))]
-    agent.config.top_extra = "\n".join(blocks)
+    agent.config.top_extra = "\n".join(f'template {{ destination = "{agent.out}/{name}"  contents = "x"  {action} }}'
+                                       for name, action in (("a", first), ("b", second)))
     agent.start(ready=False)
 
 

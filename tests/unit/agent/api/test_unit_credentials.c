@@ -17,6 +17,7 @@
 
 #include "agent/api/unit_credentials.h"
 #include "agent/output/output.h"
+#include "agent/output/target.h"
 #include "agent/store/health.h"
 #include "common/base64.h"
 #include "common/clock.h"
@@ -383,6 +384,49 @@ static void names_that_systemd_does_not_give_are_refused(void **state)
         }
 }
 
+static void request_as_job(struct world *w, unsigned number)
+{
+        cleanup_free char *unit = mem_printf("job@%u.service", number);
+
+        assert_given(w, ask(unit, "password"), "o-1");
+}
+
+/* A hook concludes that a unit which is not listed has no credential, so a list that overflows must start a new period. */
+static void requests_are_listed_for_the_hooks(void **state)
+{
+        struct world *w = *state;
+        struct targets targets = {0};
+        const struct output_context ctx = {
+                .loop = w->loop, .store = w->store, .config = &w->config, .targets = &targets};
+        struct sockaddr_un address = {.sun_family = AF_UNIX};
+        int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+        struct unit_credentials *c;
+        uint64_t since_usec;
+
+        snprintf(t_path, sizeof(t_path), "%s/second.sock", w->folder);
+        strcpy(address.sun_path, t_path);
+        assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
+        assert_int_equal(listen(fd, 1), 0);
+        c = unit_credentials_new(&ctx, NULL, fd);
+        since_usec = targets.requests->since_usec;
+        assert_null(targets.requests->names[0]);
+
+        request_as_job(w, 0);
+        for (unsigned i = 0; i < 1024; i++)
+                request_as_job(w, i);
+        assert_string_equal(targets.requests->names[1023], "job@1023.service/password");
+        assert_int_equal(targets.requests->since_usec, since_usec);
+
+        request_as_job(w, 1024);
+        assert_string_equal(targets.requests->names[0], "job@1024.service/password");
+        assert_null(targets.requests->names[1]);
+        assert_true(targets.requests->since_usec > since_usec);
+
+        unit_credentials_free(c);
+        assert_null(targets.requests);
+        assert_int_equal(unlink(t_path), 0);
+}
+
 /* The agent accepts a unit's name only from root. */
 static void needs_root(void **state)
 {
@@ -407,6 +451,7 @@ int main(void)
                 T(who_has_gone_is_not_waited_for),
                 T(an_agent_that_ends_fails_the_start),
                 T(a_reload_takes_the_right_away),
+                T(requests_are_listed_for_the_hooks),
         };
         int failed = cmocka_run_group_tests_name("unit_credentials", anybody, NULL, NULL);
 

@@ -1,4 +1,5 @@
 /* tests/unit/agent/runner/test_manager.c: what is asked of the system's service manager, over D-Bus, and what is made of its answers; we play it. */
+#include <errno.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -18,6 +19,7 @@
 
 #include "agent/runner/runner.h"
 #include "agent/runner/runner_helper.h"
+#include "agent/runner/runner_unit.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/sys/sdjob.h"
@@ -36,6 +38,10 @@ static struct service { /* The properties of a hook's unit. */
         const char *credential; /* The source of the credential "id". NULL stands for a systemd without credentials. */
         const char *import;     /* The pattern of ImportCredential=. NULL stands for a systemd before 254. */
 } service;
+
+#define START_USEC 1000 /* when the unit started */
+
+static const char *refused_method; /* polkit refuses it; NULL: none */
 
 static int send_removed(sd_bus *bus, const char *path, const char *unit, const char *result)
 {
@@ -59,6 +65,8 @@ static int start_job(sd_bus_message *m)
         const char *unit, *mode;
         char result[64];
 
+        if (refused_method && strcmp(sd_bus_message_get_member(m), refused_method) == 0)
+                return sd_bus_reply_method_errorf(m, SD_BUS_ERROR_INTERACTIVE_AUTHORIZATION_REQUIRED, "No.");
         if (sd_bus_message_read(m, "ss", &unit, &mode) < 0 || strcmp(mode, "replace") != 0)
                 return sd_bus_reply_method_errorf(m, SD_BUS_ERROR_INVALID_ARGS, "what?");
         if (strcmp(unit, "none.service") == 0)
@@ -79,6 +87,10 @@ static int tell_property(sd_bus_message *m)
 
         if (sd_bus_message_read(m, "ss", &interface, &name) < 0)
                 return -1;
+        if (strcmp(name, "Id") == 0)
+                return sd_bus_reply_method_return(m, "v", "s", "real.service");
+        if (strcmp(name, "InactiveExitTimestampMonotonic") == 0)
+                return sd_bus_reply_method_return(m, "v", "t", (uint64_t)START_USEC);
         if (strcmp(name, "CanReload") == 0)
                 return sd_bus_reply_method_return(m, "v", "b", service.can_reload);
         if (strcmp(name, "ActiveState") == 0)
@@ -222,58 +234,179 @@ static void the_jobs_end_is_the_commands(void **state)
         assert_run(w, act, "done.service", 1, "", "restart of done.service: No such file or directory\n");
 }
 
-static const char *credential_id;
+static const char *const output_files[] = {"/run/out/db.env", "/run/out/set", "/run/credstore/key", NULL};
+static struct runner_delivery delivery;
 
 static int act_by_default(struct world *w, const char *unit)
 {
-        const char *const files[] = {"/run/out/db.env", "/run/out/set", "/run/credstore/key", NULL};
-        const char *const ids[] = {credential_id, NULL};
-
         (void)w;
-        return program_unit(&(struct runner_command){
-                .unit = unit, .action = "reload-or-restart", .files = files, .credential_ids = ids});
+        return program_unit(
+                &(struct runner_command){.unit = unit, .action = "reload-or-restart", .delivery = delivery});
 }
 
 #define NEEDS_RESTART " reads the secret only when it starts, so it needs a restart\n"
+
+static void assert_restart(struct world *w, bool is_restarted)
+{
+        static const char restarted[] = "method.service" NEEDS_RESTART "restart of method.service: the job ended with "
+                                        "\"RestartUnit\"; see its journal\n";
+        static const char unchanged[] =
+                "reload-or-restart of method.service: the job ended with \"ReloadOrRestartUnit\"; see its journal\n";
+
+        start_manager(w);
+        assert_run(w, act_by_default, "method.service", 1, "", is_restarted ? restarted : unchanged);
+        stop_manager(w);
+}
 
 static void unit_that_reads_the_secret_at_its_start_is_restarted(void **state)
 {
         static const struct {
                 struct service service;
-                const char *credential_id;
                 bool is_restarted;
         } cases[] = {
-                {{true, "active", "/run/out/db.env", NULL, NULL}, NULL, true},
-                {{true, "activating", "/run/out/*.env", NULL, NULL}, NULL, true},
-                {{true, "active", "/run/out/set/env", NULL, NULL}, NULL, true},
-                {{true, "active", "/etc/env", "/run/out/db.env", NULL}, NULL, true},
-                {{true, "active", "/etc/env", "/run/out", NULL}, NULL, true},
-                {{true, "active", "/etc/env", "key", NULL}, NULL, true},
-                {{true, "active", "/etc/env", "/run/credential.sock", NULL}, "id", true},
-                {{true, "active", "/etc/env", "/etc/other", "key"}, NULL, true},
-                {{true, "active", "/etc/env", "/etc/other", "k*"}, NULL, true},
-                {{true, "active", "/etc/env", "/etc/other", "key.*"}, NULL, false},
-                {{true, "active", "/etc/env", "/etc/passwd", "id"}, "id", false},
-                {{true, "active", "/etc/env", "/etc/passwd", NULL}, "id", false},
-                {{true, "active", "/etc/env", "/run/credential.sock", NULL}, "other", false},
-                {{true, "active", "/run/out/db.env.local", "/run/out/db", NULL}, NULL, false},
-                {{true, "active", "/etc/env", NULL, NULL}, "id", false},
-                {{true, "inactive", "/run/out/db.env", NULL, NULL}, NULL, false},
-                {{true, "failed", "/run/out/db.env", NULL, NULL}, NULL, false},
-                {{false, "active", "/run/out/db.env", NULL, NULL}, NULL, false},
+                {{true, "active", "/run/out/db.env", NULL, NULL}, true},
+                {{true, "activating", "/run/out/*.env", NULL, NULL}, true},
+                {{true, "active", "/run/out/set/env", NULL, NULL}, true},
+                {{true, "active", "/etc/env", "/run/out/db.env", NULL}, true},
+                {{true, "active", "/etc/env", "/run/out", NULL}, true},
+                {{true, "active", "/etc/env", "key", NULL}, true},
+                {{true, "active", "/etc/env", "/etc/other", "key"}, true},
+                {{true, "active", "/etc/env", "/etc/other", "k*"}, true},
+                {{true, "active", "/etc/env", "/etc/other", "key.*"}, false},
+                {{true, "active", "/etc/env", "/etc/passwd", "id"}, false},
+                {{true, "active", "/run/out/db.env.local", "/run/out/db", NULL}, false},
+                {{true, "active", "/etc/env", NULL, NULL}, false},
+                {{true, "inactive", "/run/out/db.env", NULL, NULL}, false},
+                {{true, "failed", "/run/out/db.env", NULL, NULL}, false},
+                {{false, "active", "/run/out/db.env", NULL, NULL}, false},
         };
-        static const char restarted[] = "method.service" NEEDS_RESTART "restart of method.service: the job ended with "
-                                        "\"RestartUnit\"; see its journal\n";
-        static const char unchanged[] =
-                "reload-or-restart of method.service: the job ended with \"ReloadOrRestartUnit\"; see its journal\n";
-        struct world *w = *state;
 
+        delivery = (struct runner_delivery){.files = output_files};
         for (size_t i = 0; i < array_len(cases); i++) {
                 service = cases[i].service;
-                credential_id = cases[i].credential_id;
-                start_manager(w);
-                assert_run(w, act_by_default, "method.service", 1, "", cases[i].is_restarted ? restarted : unchanged);
-                stop_manager(w);
+                assert_restart(*state, cases[i].is_restarted);
+        }
+}
+
+static void credential_is_matched_by_the_real_name_and_the_requests(void **state)
+{
+        enum { EARLIER = START_USEC - 1, LATER = START_USEC + 1 }; /* when the agent started */
+        static const char *const secrets[] = {"db", NULL};
+        static const struct {
+                const char *blocks[7], *source, *request;
+                uint64_t since_usec;
+                bool is_restarted;
+        } cases[] = {
+                {{"id", "real.service", "db"}, "/unseen", "real.service/id", EARLIER, true},
+                {{"id", "real.service", "db"}, "/unseen", "real.service/id", LATER, true},
+                {{"id", "real.service", "db"}, "id", NULL, LATER, false},
+                {{"id", "method.service", "kv", "id", "r*", "db"}, "/unseen", "real.service/id", EARLIER, true},
+                {{"id", "real.service", "kv", "id", "*", "db"}, "/unseen", "real.service/id", EARLIER, false},
+                {{"id", "*", "db"}, "/unseen", NULL, EARLIER, false},
+                {{"id", "*", "db"}, "/unseen", "real.service2/id", EARLIER, false},
+                {{"id", "*", "db"}, "/unseen", "real.service/other", EARLIER, false},
+                {{"id", "*", "db"}, "/unseen", NULL, LATER, true},
+                {{"id", "*", "db"}, "/unseen", NULL, 0, true},
+                {{"id", "*", "db"}, "/etc/passwd", NULL, LATER, false},
+                {{"id", "*", "db"}, NULL, NULL, LATER, false},
+                {{"id", "method.service", "db"}, "/unseen", NULL, LATER, false},
+                {{"other", "*", "db"}, "/unseen", NULL, LATER, false},
+        };
+
+        for (size_t i = 0; i < array_len(cases); i++) {
+                const char *const requests[] = {cases[i].request, NULL};
+
+                service = (struct service){true, "active", "/etc/env", cases[i].source, NULL};
+                delivery = (struct runner_delivery){
+                        .secrets = secrets, .blocks = cases[i].blocks, .requests = {requests, cases[i].since_usec}};
+                assert_restart(*state, cases[i].is_restarted);
+        }
+        delivery = (struct runner_delivery){0};
+}
+
+static void link_that_a_pattern_matches_is_followed(void **state)
+{
+        static const char *const files[] = {"/etc/passwd", NULL};
+        struct world *w = *state;
+        cleanup_free char *link = mem_printf("%s/app.env", w->folder), *pattern = mem_printf("%s/*.env", w->folder);
+
+        service = (struct service){true, "active", pattern, NULL, NULL};
+        delivery = (struct runner_delivery){.files = files};
+        assert_restart(w, false);
+        assert_int_equal(symlink(files[0], link), 0);
+        assert_restart(w, true);
+        assert_int_equal(unlink(link), 0);
+}
+
+/* Root can search any directory, so the refusal is simulated. tests/deploy has the real one. */
+char *__real_realpath(const char *path, char *resolved);
+char *__wrap_realpath(const char *path, char *resolved);
+char *__wrap_realpath(const char *path, char *resolved)
+{
+        if (strcmp(path, "/hidden/env") != 0)
+                return __real_realpath(path, resolved);
+        errno = EACCES;
+        return NULL;
+}
+
+#define SET_ACTION                                                                                                     \
+        "the agent cannot see /hidden/env, which the unit reads when it starts; set action = \"restart\" if that is "  \
+        "a link to the secret, and otherwise action = \"reload-or-restart\""
+
+static void hidden_source_is_reported_after_the_reload(void **state)
+{
+        struct world *w = *state;
+
+        delivery = (struct runner_delivery){.files = output_files};
+        service = (struct service){true, "active", "/hidden/env", NULL, NULL};
+        start_manager(w);
+        assert_run(w, act_by_default, "done.service", RUNNER_EXIT_UNDECIDED, "",
+                   "the unit was reloaded, but " SET_ACTION "\n");
+        action = "reload-or-restart";
+        assert_run(w, act, "done.service", 0, "", "");
+        stop_manager(w);
+
+        service.credential = "/run/out/db.env";
+        start_manager(w);
+        assert_run(w, act_by_default, "done.service", 0, "", "done.service" NEEDS_RESTART);
+        stop_manager(w);
+
+        service = (struct service){true, "inactive", "/hidden/env", NULL, NULL};
+        start_manager(w);
+        assert_run(w, act_by_default, "done.service", 0, "", "");
+        stop_manager(w);
+}
+
+static void check_names_the_refused_verb(void **state)
+{
+        static const struct {
+                const char *state, *environment_file, *action, *refused_method;
+                int result;
+                const char *why;
+        } cases[] = {
+                {"active", "/run/out/db.env", "reload-or-restart", NULL, 0, NULL},
+                {"active", "/run/out/db.env", "reload-or-restart", "RestartUnit", 1, "add \"restart\""},
+                {"active", "/run/out/db.env", "reload-or-restart", "ReloadOrRestartUnit", 0, NULL},
+                {"inactive", "/run/out/db.env", "reload-or-restart", "RestartUnit", 1, "add \"restart\""},
+                {"inactive", "/run/out/db.env", "reload-or-restart", "ReloadOrRestartUnit", 1,
+                 "\"reload-or-restart\" on real.service"},
+                {"active", "/etc/env", "reload-or-restart", "RestartUnit", 0, NULL},
+                {"active", "/etc/env", "try-restart", "TryRestartUnit", 1, "\"try-restart\" on real.service"},
+                {"active", "/etc/env", "start", "StartUnit", -EOPNOTSUPP, "cannot be tested"},
+                {"active", "/hidden/env", "reload-or-restart", NULL, 1, SET_ACTION},
+        };
+
+        delivery = (struct runner_delivery){.files = output_files};
+        for (size_t i = 0; i < array_len(cases); i++) {
+                cleanup_free char *why = NULL;
+
+                service = (struct service){true, cases[i].state, cases[i].environment_file, NULL, NULL};
+                refused_method = cases[i].refused_method;
+                start_manager(*state);
+                refused_method = NULL;
+                assert_int_equal(runner_unit_check("done.service", cases[i].action, &delivery, &why), cases[i].result);
+                assert_true(cases[i].why ? why && strstr(why, cases[i].why) : !why);
+                stop_manager(*state);
         }
 }
 
@@ -282,6 +415,7 @@ static void refused_restart_names_the_polkit_verb(void **state)
         struct world *w = *state;
 
         service = (struct service){true, "active", "/run/out/db.env", NULL, NULL};
+        delivery = (struct runner_delivery){.files = output_files};
         start_manager(w);
         assert_run(w, act_by_default, "denied.service", 1, "",
                    "denied.service" NEEDS_RESTART "restart of denied.service: access denied; a reload would not renew "
@@ -330,6 +464,10 @@ int main(void)
                 T(each_action_is_its_method),
                 T(the_jobs_end_is_the_commands),
                 T(unit_that_reads_the_secret_at_its_start_is_restarted),
+                T(credential_is_matched_by_the_real_name_and_the_requests),
+                T(link_that_a_pattern_matches_is_followed),
+                T(hidden_source_is_reported_after_the_reload),
+                T(check_names_the_refused_verb),
                 T(refused_restart_names_the_polkit_verb),
                 T(a_restart_of_our_own_is_told_from_a_stop),
         };
