@@ -120,12 +120,13 @@ def test_standby_that_only_waited_for_a_lock_gets_only_the_error_of_its_wait(sce
         wait = "SELECT GET_LOCK(CONCAT(DATABASE(), '.job'), 600)"
         waiting = "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE = 'User lock' AND DB = DATABASE()"
     scenario.start_agent()
-    leader, standby = scenario.open(size=1), scenario.open(size=2)
-    old = leader.begin("job")
+    leader, standby = scenario.open(size=1), scenario.open(size=1)  # A second connection would wait for the first one's lock.
+    leader.begin("job")
     assert leader("run", "job", take(scenario)) == "1"
     standby("load", 1, 50, wait)
     ((session,),) = wait_until("the standby to wait", lambda: scenario.sql(waiting))
-    rotate(scenario, old, standby)
+    scenario.wait_until_kept(scenario.publish())
+    wait_for_the_switch(scenario)
 
     scenario.sql(f"SELECT pg_terminate_backend({session})" if scenario.is_postgresql else f"KILL {session}")
     wait_until("the standby to wait again", lambda: scenario.sql(waiting) not in ([], [[session]]))
