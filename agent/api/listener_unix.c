@@ -12,6 +12,7 @@
 #include "agent/api/own_socket.h"
 #include "agent/api/socket.h"
 #include "agent/config/config_host.h"
+#include "agent/config/config_state_dir.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/sys/sdnotify.h"
@@ -99,7 +100,8 @@ static void warn_if_group_loses_access(struct config_reader *r, const struct lis
 static void warn_if_state_is_beside(struct config_reader *r, const struct listener *l)
 {
         cleanup_free char *directory = config_folder_of(l->address);
-        const char *state_dir = r->config->state_dir;
+        cleanup_free char *target = l->consumers_only ? config_private_state_dir(r->config) : NULL;
+        const char *state_dir = target ? target : r->config->state_dir;
 
         if (!l->consumers_only || !state_dir)
                 return;

@@ -6,6 +6,7 @@
 
 #include "agent/config/config_flags.h"
 #include "agent/config/config_read.h"
+#include "agent/config/config_state_dir.h"
 #include "common/fs/fs.h"
 #include "common/mem.h"
 
@@ -25,9 +26,10 @@ static void walk_output(struct config_reader *r, const char *where, const char *
 {
         struct stat st;
         int error = is_walked(r, path) ? fs_stat(path, how, &st) : 0;
+        const bool is_replaced = is_walked(r, path) && !(how & FS_FIXED_LINKS); /* state_dir may be a link. */
 
         /* Each kind of output has its own rule for a device such as /dev/null. */
-        if (error == 0 && is_walked(r, path) && fs_origin(path) == FS_ORIGIN_PROTECTED && !fs_is_device(path))
+        if (error == 0 && is_replaced && fs_origin(path) == FS_ORIGIN_PROTECTED && !fs_is_device(path))
                 error = -FS_PROTECTED;
         if (!is_refusal(error))
                 return;
@@ -74,7 +76,8 @@ static void walk_log_file(struct config_reader *r, const char *path)
 void config_walk_paths(struct config_reader *r)
 {
         const struct config *c = r->config;
-        cleanup_free char *state_dir = c->state_dir ? mem_printf("%s/", c->state_dir) : NULL;
+        cleanup_free char *target = is_walked(r, c->state_dir) ? config_private_state_dir(c) : NULL;
+        cleanup_free char *state_dir = c->state_dir ? mem_printf("%s/", target ? target : c->state_dir) : NULL;
 
         walk_output(r, r->state_dir_where ? r->state_dir_where : r->top, "state_dir", state_dir, FS_FIXED_LINKS);
         config_walk_output(r, r->top, "pid_file", c->process.pid_file);

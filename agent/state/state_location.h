@@ -8,6 +8,7 @@
 
 /* Return: new: the subdirectory for the state, if dir itself cannot safely hold it; otherwise NULL. */
 char *state_dir_subdirectory(const char *dir);
+bool state_link_is_possible(const char *dir); /* Is this absolute path missing, or already the agent's link to another place? */
 bool state_has_login(const char *dir); /* Does dir or its subdirectory have a file of tokens? */
 /* Does dir hold a login that a release before 0.3.0 saved for this user and identity? */
 bool state_has_old_login(const char *dir, const char *identity);
