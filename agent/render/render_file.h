@@ -13,6 +13,9 @@
 /* The installers recognise this warning by the words "other users lose access". */
 #define RENDER_FILE_CLOSED \
         "other users lose access to the secrets in it; if one of them reads it, set group, and otherwise perms = \"0600\""
+/* The same for a template that has user or group, while its present file is open. */
+#define RENDER_FILE_CLOSED_TO_STRANGERS \
+        "other users lose access to the secrets in it; make sure that its user or group covers every reader, and set perms = \"0640\""
 #define RENDER_FILE_EXPOSED "every local user can read the secrets in it; set perms, like \"0640\", and group"
 #define RENDER_FILE_GROUP_IS_LOST \
         "the agent can neither keep the group that reads the file nor overwrite the file; add the agent's user to that group, or set perms"
