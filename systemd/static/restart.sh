@@ -1,6 +1,9 @@
 # shellcheck shell=sh
 # What an upgrade does to the running units. The Debian packages, the RPM, the tarball and make install all include this file.
 
+# An installer may name its own command for restarting the units that it has held back.
+RESUME_COMMAND=
+
 services_running() {
         systemctl list-units --plain --full --no-legend --state=active,activating,reloading leasekeeperd.service 'leasekeeperd@*.service' |
                 while read -r unit _; do echo "$unit"; done
@@ -48,7 +51,7 @@ services_run_like() (
 services_hold_back() {
         cat >&2 <<END
 $2
-leasekeeper: $1 keeps running the previous version; $3, then run: systemctl restart $1
+leasekeeper: $1 keeps running the previous version, but only until a reboot or a crash; $3, then run: ${RESUME_COMMAND:-systemctl restart $1}
 END
 }
 
@@ -96,15 +99,17 @@ services_invoke() {
         timeout 30 "$@" </dev/null >/dev/null
 }
 
-# services_restart SYSTEMCTL UNITS: restarts those of the units that pass services_check.
+# services_restart SYSTEMCTL UNITS: restarts those of the units that pass services_check, and fails if any does not. After a
+# successful installation, a tool such as needrestart would restart that unit anyway.
 services_restart() {
-        invoke=$1 units=$2
+        invoke=$1 units=$2 is_held_back=false
         set --
         for unit in $units; do
-                if services_check "$unit"; then set -- "$@" "$unit"; fi
+                if services_check "$unit"; then set -- "$@" "$unit"; else is_held_back=true; fi
         done
         [ $# -eq 0 ] || services_invoke "$invoke" try-restart "$@" ||
                 echo "leasekeeper: an agent is not ready after its restart; see: systemctl status 'leasekeeperd*'" >&2
+        ! $is_held_back
 }
 
 # Releases up to 1.4.0 had netlink socket units, which stay active when their files are gone, and then fail at a daemon-reload.

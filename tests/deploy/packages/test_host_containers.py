@@ -88,4 +88,4 @@ def test_container_gets_its_secret_but_not_the_token(own_box, debs, image, paste
     box.wait_up()
     container.check()
     assert "Hello from Vault" in paste(f"leasekeeper wait && runuser -u myapp -- cat {FILE}")
-    assert box.sh("find /run -name tokens.json") == "/run/leasekeeper/state/tokens.json\n"
+    assert box.sh("find /run -name tokens.json") == "/run/leasekeeper.state/state/tokens.json\n"

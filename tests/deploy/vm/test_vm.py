@@ -24,7 +24,7 @@ def test_a_kernel_without_noswap_and_peerpidfd(deployed):
     shown = deployed.box.show("run-leasekeeper.mount", "ActiveState", "ConditionResult")
     assert (shown["ActiveState"], shown["ConditionResult"]) == ("inactive", "no")
     assert deployed.box.sh("stat -f -c %T /run/leasekeeper").strip() == "tmpfs"
-    assert deployed.box.sh("stat -c '%a %U' /run/leasekeeper/state").split() == ["700", "leasekeeper"]
+    assert deployed.box.sh("stat -Lc '%a %U' /run/leasekeeper/state").split() == ["700", "leasekeeper"]
     assert deployed.status()["kernel"]["peerpidfd"] is False
     assert deployed.box.sh("setpriv --reuid notes --regid notes --clear-groups leasekeeper get dbinfo database").strip()
     assert deployed.box.try_sh("setpriv --reuid nobody --regid notes --clear-groups leasekeeper get dbinfo").returncode == 1

@@ -38,8 +38,10 @@ def upgrade(directory, pid):
     (directory / "restarted").unlink(missing_ok=True)
     (directory / "pid").write_text(str(pid))
     script = f'. "{TOP}/systemd/static/restart.sh"; services_restart systemctl "$(services_running)"'
-    return subprocess.run(["sh", "-euc", script], cwd=directory, env={"PATH": f"{directory}:{os.environ['PATH']}"},
-                          check=True, capture_output=True, text=True, timeout=60).stderr
+    done = subprocess.run(["sh", "-euc", script], cwd=directory, env={"PATH": f"{directory}:{os.environ['PATH']}"},
+                          check=False, capture_output=True, text=True, timeout=60)
+    assert done.returncode == int("keeps running" in done.stderr), done.stderr
+    return done.stderr
 
 
 def test_agent_whose_check_fails_keeps_running(scratch, tmp_path):
@@ -58,17 +60,23 @@ def test_agent_whose_check_fails_keeps_running(scratch, tmp_path):
     assert (tmp_path / "restarted").read_text().startswith("bad.service good.service")
 
 
-def test_agent_that_would_close_a_file_keeps_running(scratch, tmp_path):
+@pytest.mark.parametrize("reader", ["", 'group = "daemon"', 'user = "daemon"'], ids=["no reader", "group", "user"])
+def test_agent_that_would_close_a_file_keeps_running(scratch, tmp_path, reader):
     with tempfile.TemporaryDirectory(dir=scratch.top) as directory:
         os.chmod(directory, 0o755)
         output = Path(directory, "out")
         output.write_text("a secret")
         output.chmod(0o644)
         agent = Agent.as_vault(scratch, "http://127.0.0.1:1").configure(TEMPLATE.replace("@/out", str(output)))
+        agent.edit("destination", f"{reader} destination")
         (tmp_path / "a.service").write_text(f"{agent.link} agent -config {agent.config_file}")
         messages = upgrade(tmp_path, os.getpid())
         assert not (tmp_path / "restarted").exists(), messages
         assert str(output) in messages and "other users lose access" in messages and "a.service keeps running" in messages
+        if reader:  # A file that is already closed loses no reader.
+            output.chmod(0o640)
+            assert upgrade(tmp_path, os.getpid()) == ""
+            output.chmod(0o644)
         agent.edit("destination", 'perms = "0640" destination')
         assert upgrade(tmp_path, os.getpid()) == "" and (tmp_path / "restarted").exists()
 
