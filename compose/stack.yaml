@@ -8,6 +8,8 @@
 # This stack includes neither Vault nor the database. If they run in containers, attach them to the networks `vault` and `data`,
 # under the names `vault` and `db`. Otherwise remove `internal` from those networks, and set the address in compose/agent/agent.hcl.
 #
+# At an upgrade, change LEASEKEEPER_TAG first, and STATE_TAG in a second deployment. Replacing both containers at once erases the state.
+#
 # Swarm does not support security_opt, so set "no-new-privileges": true in each node's daemon.json. There are no health checks,
 # because Swarm replaces an unhealthy container, and a restart cannot fix an outage of Vault or the database.
 version: "3.8"
@@ -27,7 +29,8 @@ services:
     # The agent must be in the app's group to give it the socket. Swarm has no group_add, so that is the agent's primary group.
     user: "64013:64014"
     networks: [vault]
-    volumes: ["run:/run/leasekeeper"]
+    # The agent keeps its token in the volume "state", so the app must not mount that.
+    volumes: ["run:/run/leasekeeper", "state:/run/leasekeeper.state"]
     configs:
       - {source: agent, target: /etc/leasekeeper/agent.hcl}
       - {source: vault-ca, target: /run/vault-ca/ca.pem}
@@ -38,6 +41,20 @@ services:
       mode: global
       endpoint_mode: dnsrr
       resources: {limits: {memory: 128M}}
+
+  # Docker empties a tmpfs volume when its last container stops. This one only keeps the agent's volumes mounted, and cannot enter them.
+  state:
+    <<: *hardened
+    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${STATE_TAG:-2.0.0}
+    entrypoint: [sleep, infinity]
+    user: "65534:65534"
+    networks: [state]
+    volumes: ["state:/state:ro", "run:/socket:ro"]
+    stop_grace_period: 1s
+    deploy:
+      mode: global
+      endpoint_mode: dnsrr
+      resources: {limits: {memory: 16M}}
 
   app:
     <<: *hardened
@@ -62,11 +79,14 @@ networks:
   vault: {driver: overlay, attachable: true, internal: true}
   data: {driver: overlay, attachable: true, internal: true}
   front: {driver: overlay}
+  state: {driver: overlay, internal: true}
 
-# The agent and the app on each node share this tmpfs. Add noswap to its options if all nodes have Linux 6.4 or later.
+# Each node has its own tmpfs for the socket, and another for the state. Add noswap to their options if all nodes have Linux 6.4 or later.
 volumes:
   run:
     driver_opts: {type: tmpfs, device: tmpfs, o: "size=8m,mode=0710,uid=64013,gid=64014,nosuid,nodev,noexec"}
+  state:
+    driver_opts: {type: tmpfs, device: tmpfs, o: "size=8m,mode=0700,uid=64013,nosuid,nodev,noexec"}
 
 configs:
   agent: {file: ./agent/agent.hcl}

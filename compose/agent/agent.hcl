@@ -50,6 +50,3 @@ certificate "tls" {
   mint_burst  = 5
   allow { user = "notes" }
 }
-
-# The tmpfs lasts while the agent or the app runs, so a new container of the agent adopts the token and the leases.
-state_dir = "/run/leasekeeper/state"
