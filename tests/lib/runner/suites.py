@@ -31,6 +31,7 @@ class Suite:
     has_no_count: bool = False  # A build, for example, counts as one test.
     parts: int = 1
     note: str = ""  # Printed when the suite starts.
+    skips: tuple[str, ...] = ()  # Patterns of the skips that only this suite may have.
 
     @property
     def log_name(self) -> str:
@@ -102,7 +103,7 @@ class Run:
             self.passed = 1
         if allowed_skips is not None:
             self.errors = [f"FAILED {skip} - this skip is not in tests/skips.txt" for skip in self.skips
-                           if not any(fnmatch.fnmatchcase(skip, pattern) for pattern in allowed_skips)]
+                           if not any(fnmatch.fnmatchcase(skip, pattern) for pattern in (*allowed_skips, *self.suite.skips))]
             if self.skipped > len(self.skips):
                 self.errors.append(f"FAILED {self.suite.name} - it counts {self.skipped} skips, but names only {len(self.skips)}")
         if self._timed_out or self.process.returncode != 0 or self.failed:
