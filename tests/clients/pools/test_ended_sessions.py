@@ -111,7 +111,7 @@ def test_closing_the_pool_is_not_reported_as_a_loss(scenario: Scenario) -> None:
     assert LOSS not in scenario.driver_log()
 
 
-@only(lambda driver, server: driver.name.startswith(("go-", "hikari")))
+@with_library
 def test_standby_that_only_waited_for_a_lock_gets_only_the_error_of_its_wait(scenario: Scenario) -> None:
     if scenario.is_postgresql:
         wait = "SELECT pg_advisory_lock(1)::text"
