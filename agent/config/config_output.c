@@ -87,10 +87,10 @@ static void check_mode(struct config_reader *r, const struct hcl_node *body, con
 static bool is_file_in_memory(struct config_reader *r, const char *path)
 {
         cleanup_free char *folder = config_folder_of(path);
+        int error = config_stat(&r->output_stat, path, false);
         bool is_memory;
-        struct stat st;
 
-        if (lstat(path, &st) == 0 ? !S_ISREG(st.st_mode) : errno != ENOENT)
+        if (error == 0 ? !S_ISREG(r->output_stat.st.st_mode) : error != -ENOENT)
                 return false;
         if (r->memory_folder && strcmp(r->memory_folder, folder) == 0)
                 return true;

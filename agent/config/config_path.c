@@ -1,4 +1,5 @@
 /* agent/config/config_path.c: paths: how they may be written, and which of them the agent takes for itself. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -125,17 +126,38 @@ void config_note_output(struct config_reader *r, const char *path)
         r->outputs[r->outputs_len++] = mem_strdup(path);
 }
 
-bool config_overwrites(const char *output, bool follows, const char *input)
+int config_stat(struct config_stat *s, const char *path, bool follows)
 {
-        struct stat to, from;
+        if (s->path && s->follows == follows && strcmp(s->path, path) == 0)
+                return s->error;
+        mem_free(s->path);
+        s->path = mem_strdup(path);
+        s->follows = follows;
+        s->error = (follows ? stat(path, &s->st) : lstat(path, &s->st)) < 0 ? -errno : 0;
+        return s->error;
+}
 
+static bool overwrites(struct config_stat *to, const char *output, bool follows, struct config_stat *from,
+                       const char *input)
+{
         if (!output || !input)
                 return false;
         if (strcmp(output, input) == 0)
                 return !fs_is_device(output);
-        if ((follows ? stat(output, &to) : lstat(output, &to)) < 0 || !S_ISREG(to.st_mode))
+        if (config_stat(to, output, follows) < 0 || !S_ISREG(to->st.st_mode))
                 return false;
-        return stat(input, &from) == 0 && to.st_dev == from.st_dev && to.st_ino == from.st_ino;
+        return config_stat(from, input, true) == 0 && to->st.st_dev == from->st.st_dev &&
+               to->st.st_ino == from->st.st_ino;
+}
+
+bool config_overwrites(const char *output, bool follows, const char *input)
+{
+        struct config_stat to = {0}, from = {0};
+        bool is_same = overwrites(&to, output, follows, &from, input);
+
+        mem_free(to.path);
+        mem_free(from.path);
+        return is_same;
 }
 
 /* Another file of the configuration may well be rendered from Vault. */
@@ -143,7 +165,7 @@ void config_check_own_file(struct config_reader *r, const char *where, const cha
 {
         cleanup_free char *file = mem_strndup(where, (size_t)(strrchr(where, ':') - where));
 
-        if (!r->config->process.exit_after_auth && config_overwrites(output, follows, file))
+        if (!r->config->process.exit_after_auth && overwrites(&r->output_stat, output, follows, &r->file_stat, file))
                 config_error_at(r, where,
                                 "the output \"%.200s\" would overwrite this configuration file; write to another path",
                                 output);

@@ -37,7 +37,8 @@ enum entry_kind {
 
 struct survey {
         uid_t agent; /* The directory's owner, because no other user can run an agent there. Root may be running -check. */
-        bool has[ENTRY_KINDS];
+        DIR *base; /* Names are looked up in it, which is faster than by path. NULL if it cannot be opened. */
+        bool has[ENTRY_KINDS]; /* After the first ENTRY_OWN, this may miss ENTRY_DAMAGED and ENTRY_ASIDE. */
         bool is_shared;
 };
 
@@ -252,11 +253,31 @@ static bool is_system_directory(const char *dir)
         return false;
 }
 
+/* Return: true only if the entry is neither unrelated nor planted. This reads no content. */
+static bool is_familiar(const struct survey *s, const char *name)
+{
+        struct stat st;
+
+        if (!s->base || !is_own_name(name) || fstatat(dirfd(s->base), name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+                return false;
+        return st.st_uid == s->agent && st.st_nlink == 1;
+}
+
+/* Once one file is the agent's own, damaged ones do not make the directory shared, so thousands of files need not be opened. */
 static int note_kind(const char *dir, const char *name, void *survey)
 {
         struct survey *s = survey;
 
-        s->has[kind_of(dir, name, s->agent)] = true;
+        if (!s->has[ENTRY_OWN] || !is_familiar(s, name))
+                s->has[kind_of(dir, name, s->agent)] = true;
+        return 0;
+}
+
+static int note_damage(const char *dir, const char *name, void *survey)
+{
+        struct survey *s = survey;
+
+        s->has[ENTRY_DAMAGED] = s->has[ENTRY_DAMAGED] || kind_of(dir, name, s->agent) == ENTRY_DAMAGED;
         return 0;
 }
 
@@ -270,8 +291,12 @@ static struct survey survey_of(const char *dir)
                                   "/" STATE_SUBDIRECTORY)) /* The agent created it, whatever has been added since. */
                 return s;
         s.agent = stat(dir, &st) == 0 ? st.st_uid : geteuid();
+        s.base = opendir(dir);
         if (each_entry(dir, note_kind, &s) < 0 || is_system_directory(dir))
                 s.is_shared = true;
+        if (s.base)
+                closedir(s.base);
+        s.base = NULL;
         has_doubtful = s.has[ENTRY_DAMAGED] || s.has[ENTRY_ASIDE] || s.has[ENTRY_LATER];
         if (s.has[ENTRY_UNRELATED] || s.has[ENTRY_PLANTED] || (has_doubtful && !s.has[ENTRY_OWN]))
                 s.is_shared = true;
@@ -297,9 +322,12 @@ char *state_dir_subdirectory(const char *dir)
         if (lstat(below, &st) == 0)
                 return below;
         s = survey_of(dir);
-        if (s.is_shared && (others_can_write(dir) || s.has[ENTRY_PLANTED] || s.has[ENTRY_DAMAGED]))
+        if (!s.is_shared)
+                return mem_free(below);
+        if (others_can_write(dir) || s.has[ENTRY_PLANTED])
                 return below;
-        return mem_free(below);
+        (void)each_entry(dir, note_damage, &s);
+        return s.has[ENTRY_DAMAGED] ? below : mem_free(below);
 }
 
 struct later_file {

@@ -237,13 +237,19 @@ void loop_timer_at(struct loop_timer *t, uint64_t boottime_usec)
 {
         struct loop *l = t->loop;
 
-        if (t->pos != NOT_IN_HEAP)
-                heap_remove(l, t);
-        if (boottime_usec == USEC_NEVER)
+        if (boottime_usec == USEC_NEVER) {
+                if (t->pos != NOT_IN_HEAP)
+                        heap_remove(l, t);
                 return;
+        }
         t->due_usec = boottime_usec;
         t->seq = l->seq++;
-        heap_insert(l, t);
+        if (t->pos == NOT_IN_HEAP) {
+                heap_insert(l, t);
+        } else { /* Most timers are set to the time that they already have, and so stay in place. */
+                heap_up(l, t->pos);
+                heap_down(l, t->pos);
+        }
         if (t->pos == 0)
                 arm(l);
 }

@@ -261,6 +261,30 @@ static void file_of_another_user_is_neither_read_nor_moved(void **state)
         state_free(st);
 }
 
+/* The survey stops reading files once it has found one of the agent's, so the order of the entries must not matter. */
+static void each_of_several_files_can_make_the_directory_unsafe(void **state)
+{
+        static const char *const names[] = {"secret-a.json", "secret-b.json", "secret-c.json"};
+
+        (void)state;
+        for (size_t i = 0; i < array_len(names); i++)
+                put(names[i], "{\"format\":1}");
+        for (size_t i = 0; i < array_len(names); i++) {
+                put(names[i], FOREIGN);
+                assert_false(needs_subdirectory());
+                put("app.pid", "1");
+                assert_true(needs_subdirectory());
+                put(names[i], "{\"format\":1}");
+                assert_false(needs_subdirectory());
+                assert_int_equal(unlink(at("app.pid")), 0);
+                if (geteuid() != 0)
+                        continue;
+                assert_int_equal(chown(at(names[i]), STRANGER, STRANGER), 0);
+                assert_true(needs_subdirectory());
+                assert_int_equal(chown(at(names[i]), 0, 0), 0);
+        }
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -272,6 +296,7 @@ int main(void)
                 cmocka_unit_test_setup_teardown(state_moves_down_once_its_agent_has_stopped, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(state_of_a_rollback_wins_only_if_it_has_logged_in, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(file_of_another_user_is_neither_read_nor_moved, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(each_of_several_files_can_make_the_directory_unsafe, set_up, tear_down),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
