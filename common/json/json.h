@@ -22,22 +22,28 @@ int json_write_secret(const json_t *value, struct secret *out);
 int json_write_secret_unsorted(const json_t *value, struct secret *out); /* the same, cheaper: keys in the order in which they were set */
 char *json_write(const json_t *value, bool pretty);                     /* new; mem_free it. Not for secrets */
 
-#define JSON_LOANS_MAX 4
+#define JSON_LOANS_MAX 6
+
+typedef void (*json_print_fn)(struct buf *text, const void *arg); /* Appends one valid JSON value. */
 
 /*
- * The strings of a tree whose text stays in a secret, because a copy of many MiB would be costly. Everything is borrowed.
- * The objects around such a string must have ASCII keys, and be nested less than 32 deep.
+ * The values of a tree whose content stays elsewhere, because a copy would be costly: a string of many MiB that is in a secret,
+ * or an array or object of many members that a function prints. Everything is borrowed.
+ * The objects around such a value must have ASCII keys, and be nested less than 32 deep.
  */
 struct json_loans {
         struct json_loan {
-                json_t *string; /* It is empty until json_loans_copy(). */
-                const struct secret *text;
+                json_t *value; /* It is empty until json_loans_copy(). */
+                const struct secret *text; /* of a string */
+                json_print_fn print;       /* of an array or object */
+                const void *arg;
         } items[JSON_LOANS_MAX];
         size_t len;
 };
 
 json_t *json_borrow(struct json_loans *loans, const struct secret *text); /* Return: new: a string. text must be UTF-8. */
-void json_loans_copy(const struct json_loans *loans); /* Fills in the strings, so that the tree can outlive the secrets. Takes NULL. */
+json_t *json_defer(struct json_loans *loans, json_t *empty, json_print_fn print, const void *arg); /* Return: empty, an array or object. */
+void json_loans_copy(const struct json_loans *loans); /* Fills in the values, so that the tree can outlive what it borrows. Takes NULL. */
 /* As json_write_secret_unsorted(), but passes the text to the callback in pieces. loans may be NULL. Return: 0, or -1 after a failure. */
 int json_write_pieces(const json_t *value, const struct json_loans *loans, json_dump_callback_t callback, void *arg);
 

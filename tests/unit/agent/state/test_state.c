@@ -16,6 +16,7 @@
 
 #include <cmocka.h>
 
+#include "common/buf.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/secret.h"
@@ -147,6 +148,37 @@ static void borrowed_text_is_saved_unchanged(void **state)
                 secret_free(text);
                 assert_int_equal(state_load_secret(st, "db", &content), 0);
                 assert_string_equal(json_str(content, "data"), expected);
+                state_free(st);
+        }
+}
+
+static void print_text(struct buf *out, const void *text)
+{
+        buf_str(out, text);
+}
+
+/* In memory, the record must outlive what its values are printed from. */
+static void deferred_values_are_saved_unchanged(void **state)
+{
+        cleanup_json json_t *expected = json_pack("{s:[i,{s:s}], s:{s:b}}", "list", -1, "a", "\"", "object", "b", 1);
+
+        (void)state;
+        for (int is_in_memory = 0; is_in_memory < 2; is_in_memory++) {
+                char *list = mem_strdup("[-1,{\"a\":\"\\\"\"}]"), *object = mem_strdup("{\"b\":true}");
+                struct state *st = opened("here");
+                cleanup_json json_t *content = NULL;
+                struct json_loans loans = {0};
+                json_t *record = json_pack("{s:o, s:o}", "list", json_defer(&loans, json_array(), print_text, list),
+                                           "object", json_defer(&loans, json_object(), print_text, object));
+
+                if (is_in_memory)
+                        state_keep_secrets_in_memory(st);
+                assert_int_equal(state_save_secret(st, "db", record, &loans), 0);
+                mem_free(list);
+                mem_free(object);
+                assert_int_equal(state_load_secret(st, "db", &content), 0);
+                assert_true(json_equal(json_object_get(content, "list"), json_object_get(expected, "list")));
+                assert_true(json_equal(json_object_get(content, "object"), json_object_get(expected, "object")));
                 state_free(st);
         }
 }
@@ -542,6 +574,7 @@ int main(void)
                 cmocka_unit_test_setup_teardown(rule_10_what_was_saved_is_there_for_the_next_life, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_longest_secret_is_saved_too, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(borrowed_text_is_saved_unchanged, set_up, tear_down),
+                cmocka_unit_test_setup_teardown(deferred_values_are_saved_unchanged, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_state_is_its_owners_alone, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_folder_of_somebody_else_is_refused, set_up, tear_down),
                 cmocka_unit_test_setup_teardown(rule_10_second_agent_is_refused, set_up, tear_down),
