@@ -1,5 +1,6 @@
 /* agent/config/config_path.c: paths: how they may be written, and which of them the agent takes for itself. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -9,7 +10,8 @@
 #include "common/fs/fs.h"
 #include "common/mem.h"
 
-#define PATH_LEN_MAX 4000 /* below PATH_MAX: temporary names stand beside the file */
+#define PATH_LEN_MAX  4000 /* below PATH_MAX: temporary names stand beside the file */
+#define SIBLINGS_MANY 16
 
 bool config_check_path(struct config_reader *r, const char *where, const char *what, const char *path)
 {
@@ -126,14 +128,45 @@ void config_note_output(struct config_reader *r, const char *path)
         r->outputs[r->outputs_len++] = mem_strdup(path);
 }
 
+void config_stat_done(struct config_stat *s)
+{
+        if (s->directory)
+                closedir(s->directory);
+        mem_free(s->path);
+        *s = (struct config_stat){0};
+}
+
+/* Return: borrowed: the last component of path, if other is in the same directory; otherwise NULL. */
+static const char *name_beside(const char *path, const char *other)
+{
+        const char *slash = strrchr(path, '/');
+        size_t len = slash ? (size_t)(slash + 1 - path) : 0;
+
+        if (!slash || !slash[1] || strncmp(path, other, len) != 0 || strchr(other + len, '/'))
+                return NULL;
+        return slash + 1;
+}
+
 int config_stat(struct config_stat *s, const char *path, bool follows)
 {
+        int flags = follows ? 0 : AT_SYMLINK_NOFOLLOW, r;
+        const char *name;
+
         if (s->path && s->follows == follows && strcmp(s->path, path) == 0)
                 return s->error;
+        name = s->path ? name_beside(path, s->path) : NULL;
+        if (!name) {
+                config_stat_done(s);
+        } else if (++s->siblings == SIBLINGS_MANY) {
+                cleanup_free char *directory = config_folder_of(path);
+
+                s->directory = fs_open_directory(directory);
+        }
+        r = s->directory ? fstatat(dirfd(s->directory), name, &s->st, flags) : fstatat(AT_FDCWD, path, &s->st, flags);
+        s->error = r < 0 ? -errno : 0;
         mem_free(s->path);
         s->path = mem_strdup(path);
         s->follows = follows;
-        s->error = (follows ? stat(path, &s->st) : lstat(path, &s->st)) < 0 ? -errno : 0;
         return s->error;
 }
 
@@ -155,8 +188,8 @@ bool config_overwrites(const char *output, bool follows, const char *input)
         struct config_stat to = {0}, from = {0};
         bool is_same = overwrites(&to, output, follows, &from, input);
 
-        mem_free(to.path);
-        mem_free(from.path);
+        config_stat_done(&to);
+        config_stat_done(&from);
         return is_same;
 }
 

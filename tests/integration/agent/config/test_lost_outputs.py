@@ -45,9 +45,11 @@ def make(scratch):
     (template("@/agent.hcl"), "would overwrite this configuration file"),
     (template("@/out", "{{ writeToFile `@/agent.hcl` `` `` `0600` `x` }}"), "would overwrite this configuration file"),
     ('secret "a" { path = "kv/app"\n file "@/agent.hcl" {} }', "would overwrite this configuration file"),
+    ('secret "a" { path = "kv/app"\n' + "".join(f'file "@/here/{name}" {{}}\n' for name in (*range(20), "agent.hcl")) + "}",
+     "would overwrite this configuration file"),
     ('certificate "a" { path = "pki/sign/a"  common_name = "a"\n'
      'file "@/app.conf" { format = "pkcs12"  password_file = "@/app.conf" } }', "would overwrite its password_file"),
-], ids=["source", "source by a link", "destination", "writeToFile", "file", "password"])
+], ids=["source", "source by a link", "destination", "writeToFile", "file", "last of many files, by a link", "password"])
 def test_output_that_is_its_own_input_is_refused(make, blocks, error):
     agent = make(blocks)
     before = agent.config_file.read_text()
