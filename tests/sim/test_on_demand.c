@@ -192,7 +192,7 @@ static void loop_of_commands_does_not_multiply_the_attempts_on_a_broken_role(voi
         world_at(DB)->status = 400;
         for (int i = 0; i < 60; i++)
                 vanish(start_as(1));
-        assert_in_range(world_asked(DB), 1, 4); /* The back-off begins at 15 s. */
+        assert_in_range(world_asked(DB), 1, 6); /* The back-off begins at 15 s, and jitter can leave a tenth of it. */
 
         struct command *c = start_as(1);
 
