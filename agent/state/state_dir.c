@@ -291,7 +291,7 @@ static struct survey survey_of(const char *dir)
                                   "/" STATE_SUBDIRECTORY)) /* The agent created it, whatever has been added since. */
                 return s;
         s.agent = stat(dir, &st) == 0 ? st.st_uid : geteuid();
-        s.base = opendir(dir);
+        s.base = fs_open_directory(dir);
         if (each_entry(dir, note_kind, &s) < 0 || is_system_directory(dir))
                 s.is_shared = true;
         if (s.base)
