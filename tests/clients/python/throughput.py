@@ -135,6 +135,9 @@ class DjangoPool(DjangoPersistent):
 def compare(kind, url, fixed, seconds):
     """Run short rounds on three pools of a kind, in every order. Return each pool's measurements, one for each round."""
     def measure(pool):
+        # The pools share their drivers' code, which Python specializes for the classes that it has just seen. Only the managed
+        # pool has subclasses, so without a round to warm up, it would pay for a switch more often than each of the other two.
+        pool.run()
         start, cpu = time.perf_counter(), time.process_time()
         pool.run()
         count = WORKERS * TRANSACTIONS
@@ -147,7 +150,6 @@ def compare(kind, url, fixed, seconds):
         # Connections differ in speed, so no pool keeps the same ones for long.
         for pool in pools.values():
             pool.renew()
-            pool.run()
         for order in itertools.permutations(pools):
             for name in order:
                 rounds[name].append(measure(pools[name]))
