@@ -22,6 +22,7 @@ CELLS = [(mode, connections) for mode in ("list", "insert", "mix") for connectio
 SEED_ROWS = 2000
 RATES = (1000, 5000)
 STUCK = 2000
+MINT_BURST = 100
 
 
 def say(text):
@@ -111,9 +112,7 @@ class Bench:
                                       dbinfo={"socket": self.mariadb.socket, "database": self.names.database})
         provision.provision(vault, self.names, settings, self.mariadb.sql, schema(), policy_text(self.names))
         self.root_ca = provision.root_certificate(vault)
-        self.agent = notes_agent(self.scratch, self.bao, self.names, mint_burst=100, log_level="warn")
-        self.agent.start()
-        self.started.append(self.agent)
+        self.start_agent()
         password = provision.random_password()
         self.mariadb.sql(f"CREATE USER peer@localhost IDENTIFIED BY '{password}';"
                          f"GRANT SELECT, INSERT ON {self.names.database}.notes TO peer@localhost;")
@@ -121,6 +120,11 @@ class Bench:
                          "DB_NAME": self.names.database}
         self.tls = self._certificate(vault)
         self.versions["MariaDB"] = self.mariadb.sql("SELECT VERSION()")[0][0]
+
+    def start_agent(self):
+        self.agent = notes_agent(self.scratch, self.bao, self.names, mint_burst=MINT_BURST, log_level="warn")
+        self.agent.start()
+        self.started.append(self.agent)
 
     def _certificate(self, vault):
         """The peers' and nginx's certificate: of the same authority and key type as notesd's. Return: (file, key file)."""
@@ -274,9 +278,9 @@ class Bench:
         over.set()
         thread.join()
 
-    def _steady(self, rate, seconds):
+    def _steady(self, rate, seconds, *words):
         return load(self.tools.load, "--port", self.app.port, "--connections", 32, "--rate", rate, "--mix", 10, "--path",
-                    "/api/v1/notes?limit=20", "--body", f'{{"text":"{measure.TEXT}"}}', "--seconds", seconds)
+                    "/api/v1/notes?limit=20", "--body", f'{{"text":"{measure.TEXT}"}}', "--seconds", seconds, *words)
 
     def rotations(self, rate=3000):
         for _ in range(self.plan.rounds):

@@ -1,18 +1,21 @@
 """make bench: notesd beside what others would write, and leasekeeperd beside the reference agent, on this machine, in one run.
 
 bench.py [app] [agent] [templates] [certificates] [fetch] [delivery] [consumers] [newcomers] [rotation] [proxy] [python] [java]
-         [go] [restarts] [recovery] [relay] [image] [previous] [instructions] [wait] [cost] [commands]
+         [go] [restarts] [recovery] [relay] [image] [previous] [instructions] [wait] [cost] [commands] [leases] [reload]
+         [latency]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3    what they say; the proxy's and the relay's throughput has at least
                            that many rounds, each of 10 s
+BENCH_MINUTES=15           the most time for a part that adds rounds until its ratios are precise
+BENCH_RELEASE=1.4.0        compares with that release instead of the previous one
 VAULT=vault|PATH           runs Vault, with `vault agent` as the reference
 DB=mysql|PATH              runs MySQL; without the app part, whose peer uses MariaDB's INSERT ... RETURNING
 
 Each part appends its measurements to build/bench/PART.jsonl as it takes them. When it ends, it prints its tables and writes
 PART.md and PART.json. A part that fails does not stop the others. goals.md has the goals of all parts of the run.
-The parts `previous`, `instructions` and `certificates` run the previous release beside this checkout. Figures of different runs
-are never compared, because a machine's speed changes too much between them. A missed goal does not fail the run.
+The parts `previous`, `instructions`, `certificates`, `reload` and `latency` run the previous release beside this checkout. Figures of
+different runs are never compared, because a machine's speed changes too much between them. A missed goal does not fail the run.
 """
 
 import dataclasses
@@ -39,13 +42,16 @@ import growth_bench
 import image_bench
 import instruction_bench
 import java_bench
+import latency_bench
 import measure
+import old_lease_bench
 import peers
 import previous_bench
 import proxy_bench
 import python_bench
 import recovery_bench
 import relay_bench
+import reload_bench
 import report
 import restart_bench
 import template_bench
@@ -77,6 +83,8 @@ def plan():
         text = os.environ.get(f"BENCH_{name.upper()}")
         if text:
             setattr(made, name, max(1, int(text)))
+    if minutes := os.environ.get("BENCH_MINUTES"):
+        made.part_limit_seconds = 60 * int(minutes)
     return made
 
 
@@ -110,7 +118,7 @@ MODULES = {"agent": agent_bench, "templates": template_bench, "certificates": ce
            "rotation": growth_bench.ROTATION, "proxy": proxy_bench, "python": python_bench, "java": java_bench, "go": go_bench,
            "restarts": restart_bench, "recovery": recovery_bench, "relay": relay_bench, "image": image_bench,
            "previous": previous_bench, "instructions": instruction_bench, "wait": wait_bench.PART, "cost": cost_bench.PART,
-           "commands": command_bench}
+           "commands": command_bench, "leases": old_lease_bench.PART, "reload": reload_bench.PART, "latency": latency_bench}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 

@@ -28,15 +28,17 @@ def run(agent: Agent, *words: str) -> None:
         raise Failed(f"{' '.join(words)} failed: {done.stdout}{done.stderr}")
 
 
+def total_cpu_s(agent: Agent) -> float:
+    """Return the CPU time of the agent, and of all commands and agents that have exited."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return float(usage.ru_utime + usage.ru_stime + measure.cpu_seconds([agent.process.pid]))
+
+
 def command_cpu_ms(agent: Agent, *words: str) -> float:
     """Return the CPU time of the command and the agent together."""
-    def total_s() -> float:
-        usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-        return float(usage.ru_utime + usage.ru_stime + measure.cpu_seconds([agent.process.pid]))
-
-    before = total_s()
+    before = total_cpu_s(agent)
     run(agent, *words)
-    return (total_s() - before) * 1e3
+    return (total_cpu_s(agent) - before) * 1e3
 
 
 def memory(agent: Agent, key: str) -> int:

@@ -34,9 +34,9 @@ class StubVault(http.server.BaseHTTPRequestHandler):
     server: Any
 
     def do_GET(self) -> None:
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        request = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         body: dict[str, Any] = {"request_id": "r", "lease_id": "", "renewable": False, "lease_duration": 0}
-        if self.path.endswith("/login"):
+        if self.path.endswith(("/login", "/renew-self")):
             body["auth"] = {"client_token": "hvs." + "x" * 30, "accessor": "a" * 24, "policies": ["bench"],
                             "lease_duration": 36000, "renewable": True, "token_type": "service"}
         elif "/ui/mounts/kv/" in self.path:
@@ -50,6 +50,9 @@ class StubVault(http.server.BaseHTTPRequestHandler):
             self.server.events["issued"].append(self.path)
             body |= {"lease_id": f"{self.path[4:]}/{secrets.token_hex(12)}", "renewable": True, "lease_duration": 3600,
                      "data": {"username": secrets.token_hex(8), "password": secrets.token_hex(8)}}
+        elif "/leases/renew" in self.path:
+            self.server.events["renewed"].append(self.path)
+            body |= {"lease_id": json.loads(request)["lease_id"], "renewable": True, "lease_duration": 3600}
         elif "/leases/revoke" in self.path:
             self.server.events["revoked"].append(self.path)
         else:
@@ -96,16 +99,21 @@ limits {{ max_connections = 4000 }}
 state_dir = "{directory}/state"
 log_level = "error"
 """)
-        blocks = [f'secret "r{i}" {{ path = "{prefix}/r{i}"  grace = "0s"  allow {{ user = "{os.geteuid()}" }} }}\n'
+        self.directory = directory
+        (directory / "out").mkdir()
+        blocks = [f'secret "r{i}" {{ path = "{prefix}/r{i}"  {self.settings(i)}  allow {{ user = "{os.geteuid()}" }} }}\n'
                   for i in range(leases)]
         text = f'{{{{ with secret \\"{prefix}/r0\\" }}}}{{{{ .Data }}}}{{{{ end }}}}'
         blocks += [f'template {{ contents = "{text}"  destination = "{directory}/out/{i}" }}\n' for i in range(templates)]
         for i in range(0, len(blocks), FILE_BLOCKS):
             (directory / f"secrets-{i}.hcl").write_text("".join(blocks[i:i + FILE_BLOCKS]))
-        self.directory = directory
         self.start(stack)
         self.wait_for(f"{leases:,} leases", lambda: len(self.vault.events["issued"]) >= leases)
         self.state = directory / "state"
+
+    def settings(self, _number: int) -> str:
+        """Return the settings of a secret's block, besides its path and its allow rule."""
+        return 'grace = "0s"'
 
     def start(self, stack: contextlib.ExitStack) -> None:
         self.process = stack.enter_context(subprocess.Popen([*self.command, "-config", self.directory], env=base_env()))

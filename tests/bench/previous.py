@@ -9,7 +9,7 @@ import peers
 import pytest
 import releases
 
-VERSION = releases.PREVIOUS
+VERSION = os.environ.get("BENCH_RELEASE", releases.PREVIOUS)
 NO_WORSE = "<= 1.1"  # The goal of a ratio to the previous release. It allows a tenth for noise and for new features.
 PROGRAMS = ("leasekeeperd", "notesd")
 

@@ -15,8 +15,6 @@ from measure import Cost, load
 from servers import Failed
 
 OURS, THEIRS = "this checkout", previous.VERSION
-RATE = 3000
-ROTATIONS = 7  # in each round, one a second
 MISSES, RENDERS = 100_000, 10
 MISSING = f"{MISSES:,} missing keys"
 
@@ -87,23 +85,17 @@ class Bench(app_bench.Bench):
             ground.stop()
 
     def measure_notesd(self, who: str, program: str | None) -> None:
-        """Both builds use the same agent and database. Only one runs at a time, so that a rotation involves only that one."""
-        app_bench.say(f"{who}: notesd's lists and rotations ...")
+        """Both builds use the same agent and database."""
+        app_bench.say(f"{who}: notesd's lists ...")
         self.seed()
         self.app = App(self.scratch, self.agent, self.root_ca)
         self.app.log_level = "warn"
         try:
-            # With the default ID, each stopped notesd would remain a consumer, and rotations would wait for its grace period.
-            self.app.start(program=program, words=("--consumer", "bench"))
+            self.app.start(program=program)
             self.list_notes(1)  # warm-up
             cost = Cost(app=[self.app.process.pid])
             done = self.list_notes(self.plan.seconds)
             self.results.add("list", who, **done, **cost.per(done["requests"]))
-            seconds = min(ROTATIONS, self.plan.rotation_seconds)
-            before = self.agent.versions()["db"]
-            with self.rotating([0, seconds]):
-                done = self._steady(RATE, seconds)
-            self.results.add("rotating", who, **done, p99_ms=done["p99_us"] / 1e3, versions=self.agent.versions()["db"] - before)
         finally:
             self.app.stop()
 
@@ -122,11 +114,10 @@ class Bench(app_bench.Bench):
         agent = (("CPU of the start, s", "start_cpu_s", 3), ("anonymous memory, MB", "anonymous_mb", 1),
                  ("peak memory, MB", "peak_mb", 1))
         return [*((f"{job.label}: {title}", job.label, what, digits) for job in self.jobs for title, what, digits in agent),
-                ("notesd: CPU for a list, µs", "list", "app_us", 1),
-                (f"notesd: p99 at {RATE:,} requests/s during rotations, ms", "rotating", "p99_ms", 2)]
+                ("notesd: CPU for a list, µs", "list", "app_us", 1)]
 
     def failures(self, who: str) -> int:
-        return sum(run["bad_status"] + run["errors"] for cell in ("list", "rotating") for run in self.results.runs[(cell, who)])
+        return sum(run["bad_status"] + run["errors"] for run in self.results.runs[("list", who)])
 
     def targets(self) -> list[report.Goal]:
         return [*(report.Goal(f"{title.rpartition(', ')[0]}, of {THEIRS}'s", previous.NO_WORSE,
@@ -137,8 +128,7 @@ class Bench(app_bench.Bench):
 
     def text(self) -> str:
         figures = [*self.figures(), (f"{MISSING}: CPU of a render, ms", MISSING, "render_ms", 1),
-                   ("notesd: lists a second", "list", "per_second", 0),
-                   ("notesd: rotations in a round", "rotating", "versions", 0)]
+                   ("notesd: lists a second", "list", "per_second", 0)]
         remark = f"Medians of {self.plan.rounds} rounds. notesd {THEIRS} failed {self.failures(THEIRS)} requests."
         return "\n\n".join([report.goals_table(self.targets()), report.comparison("", self.results, (OURS, THEIRS), figures),
                             f"{remark} Versions: {self.versions}.\n"])
