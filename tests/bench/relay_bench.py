@@ -1,6 +1,7 @@
 """The relay of `leasekeeper exec` beside HAProxy in TCP mode: requests a second, and the memory of idle connections.
 
-Both pass their connections to the same nginx, which runs under `leasekeeper exec` and responds without reading a file.
+Both pass their connections to the same nginx, which runs under `leasekeeper exec` and has a session of its own, as each relay has.
+Linux shares the CPU between sessions first, so a relay in the session of nginx would get less time than the other.
 """
 
 import contextlib
@@ -25,6 +26,10 @@ from installed import Programs  # noqa: E402
 
 OURS, HAPROXY, ONE_THREAD, DIRECT = "-relay", "HAProxy", "HAProxy, one thread", "no relay"
 CONNECTIONS, IDLE_CONNECTIONS = 50, 8000
+SMALL = f"small responses, {CONNECTIONS} connections"
+# The location of each case in nginx, and its number of connections.
+CASES = {SMALL: ("/small", CONNECTIONS), "small responses, one client": ("/small", 1),
+         "a connection for each request": ("/once", CONNECTIONS), "1 MB responses, 8 connections": ("/large", 8)}
 NGINX = f"{servers.TOP}/build/nginx/usr/sbin/nginx"
 
 
@@ -43,10 +48,16 @@ class RelayedNginx(Client):
                 {temporary}
                 keepalive_timeout 1h;
                 keepalive_requests 1000000000;
-                server {{ listen 127.0.0.1:PORT; return 200 "hello"; }}
+                server {{
+                    listen 127.0.0.1:PORT backlog=1024;
+                    location / {{ return 200 "hello"; }}
+                    location /once {{ keepalive_timeout 0; return 200 "hello"; }}
+                    location /large {{ root {self.home}; sendfile on; try_files /large =404; }}
+                }}
             }}""")
+        self.write("large", "x" * 1_000_000)
         nginx = self.programs.scratch.program(NGINX, self.ids.app)
-        script = f"sed s/:PORT/:$PORT/ nginx.in >nginx.conf && exec {nginx} -e stderr -c {self.home}/nginx.conf"
+        script = f"sed s/:PORT/:$PORT/ nginx.in >nginx.conf && exec setsid --wait {nginx} -e stderr -c {self.home}/nginx.conf"
         command = f"leasekeeper exec -relay PORT=127.0.0.1:{self.port} -env DB_USER=db.username -- sh -c '{script}'"
         return self.start_command("leasekeeper exec", command, self.home)
 
@@ -95,9 +106,10 @@ def idle_memory(port: int, pid: int) -> dict[str, float]:
     return {"added_mb": measure.mb(after - before), "total_mb": measure.mb(after)}
 
 
-def throughput(port: int, pid: int | None, seconds: int) -> dict[str, float]:
+def throughput(case: str, port: int, pid: int | None, seconds: int) -> dict[str, float]:
+    location, connections = CASES[case]
     cost = measure.Cost(**({"cpu": [pid]} if pid else {}))
-    run = measure.wrk(f"http://127.0.0.1:{port}", "list", CONNECTIONS, seconds)
+    run = measure.wrk(f"http://127.0.0.1:{port}{location}", "list", connections, seconds)
     if run["errors"] or run["bad_status"]:
         raise servers.Failed(f"requests to port {port} failed: {run}")
     return {"per_second": run["per_second"], **cost.per(run["requests"])}
@@ -118,31 +130,36 @@ class Bench:
             say(f"{who}: {IDLE_CONNECTIONS:,} idle connections ...")
             self.results.add("idle", who, **idle_memory(port, pid))
             measure.wait_until_idle([pid])
-        order = [*relays.items(), (DIRECT, (nginx.private_port(), None))]
+        targets = {**relays, DIRECT: (nginx.private_port(), None)}
         for number in rounds.until_precise(self.plan.rounds, self.deadline, self.ratios):
             say(f"round {number + 1} ...")
-            for who, (port, pid) in order[::-1] if number % 2 else order:
-                self.results.add("busy", who, **throughput(port, pid, self.plan.long_seconds))
+            for case in CASES:
+                order = list(targets) if case == SMALL else [OURS, HAPROXY]
+                for who in order[::-1] if number % 2 else order:
+                    self.results.add(case, who, **throughput(case, *targets[who], self.plan.seconds))
 
     def ratios(self) -> list[rounds.Ratios]:
-        return [rounds.Ratios("Requests a second", self.results.ratios("busy", OURS, HAPROXY, "per_second"))]
+        return [rounds.Ratios(f"{title}: {case}", self.results.ratios(case, OURS, HAPROXY, figure))
+                for title, figure in (("Requests a second", "per_second"), ("CPU for a request", "cpu_us")) for case in CASES]
 
     def targets(self) -> list[report.Goal]:
-        return [report.Goal("-relay: requests a second / HAProxy in TCP mode", ">= 0.9",
-                            self.results.ratio("busy", OURS, HAPROXY, "per_second")),
+        return [*(report.Goal(f"-relay: requests a second / HAProxy's, {case}", ">= 1.0",
+                              self.results.ratio(case, OURS, HAPROXY, "per_second")) for case in CASES),
+                report.Goal("-relay: CPU for a small request / HAProxy's", "<= 0.8",
+                            self.results.ratio(SMALL, OURS, HAPROXY, "cpu_us")),
                 report.Goal(f"-relay: memory added by {IDLE_CONNECTIONS:,} idle connections, MB", "<= 4",
                             self.results.value("idle", OURS, "added_mb"), 1)]
 
     def text(self) -> str:
         table = report.comparison("in front of nginx", self.results, (OURS, HAPROXY, ONE_THREAD, DIRECT), [
-            (f"Requests a second, {CONNECTIONS} connections", "busy", "per_second", 0),
-            ("CPU for a request, µs", "busy", "cpu_us", 1),
+            *((f"Requests a second: {case}", case, "per_second", 0) for case in CASES),
+            *((f"CPU for a request, µs: {case}", case, "cpu_us", 1) for case in CASES),
             (f"Memory added by {IDLE_CONNECTIONS:,} idle connections, MB", "idle", "added_mb", 1),
             ("Memory with them, MB", "idle", "total_mb", 1)])
         versions = "; ".join(f"{name} {number}" for name, number in self.versions.items())
         ratios = report.table([f"{OURS} / {HAPROXY}", *rounds.HEAD], [each.row() for each in self.ratios()])
         return "\n\n".join([report.goals_table(self.targets()), table, ratios,
-                            f"Medians of interleaved rounds of {self.plan.long_seconds} s. "
+                            f"Medians of interleaved rounds of {self.plan.seconds} s. "
                             f"Others used {100 * self.noise:.0f} % of the machine before the run. Versions: {versions}.\n"])
 
 
