@@ -121,8 +121,8 @@ class Bench:
         self.tls = self._certificate(vault)
         self.versions["MariaDB"] = self.mariadb.sql("SELECT VERSION()")[0][0]
 
-    def start_agent(self):
-        self.agent = notes_agent(self.scratch, self.bao, self.names, mint_burst=MINT_BURST, log_level="warn")
+    def start_agent(self, name="agent"):
+        self.agent = notes_agent(self.scratch, self.bao, self.names, name, mint_burst=MINT_BURST, log_level="warn")
         self.agent.start()
         self.started.append(self.agent)
 

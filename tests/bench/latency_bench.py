@@ -1,7 +1,7 @@
 """notesd's latency during rotations, beside the previous release's.
 
-A tenth of the requests wait for the database's disk, so the p99 of a round varies far more than two releases differ. The releases
-therefore take turns in short rounds, until the ratio is precise or the time is up.
+The p99 of a round varies far more than two releases differ. The releases therefore take turns in short rounds, until the ratio is
+precise or the time is up.
 """
 
 import time
@@ -43,7 +43,7 @@ class Bench(app_bench.Bench):
             app_bench.say(f"latency: round {number + 1} ...")
             if number > 0 and number % ROUNDS_PER_AGENT == 0:  # Otherwise mint_burst would delay the rotations.
                 self.agent.stop()
-                self.start_agent()
+                self.start_agent(f"agent-{number}")
             self.seed()
             for who, program in programs[::-1] if number % 2 else programs:
                 self.measure(who, program)
