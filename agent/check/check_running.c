@@ -1,4 +1,4 @@
-/* agent/check/check_running.c: asks the running agent for its version. */
+/* agent/check/check_running.c: asks the running agent for its version and PID. */
 #include "agent/check/check_running.h"
 
 #include <fcntl.h>
@@ -41,10 +41,11 @@ static bool has_progress(const struct lk_conn *c)
         return poll(&p, 1, TIMEOUT_MSEC) > 0;
 }
 
-/* Returns a new string, or NULL if there is no status on this socket. */
-static char *request_version(const char *socket)
+/* Leaves the version NULL if there is no status on this socket. */
+static void request_status(const char *socket, struct check_running *running)
 {
         struct lk_conn c = LK_CONN_CLOSED;
+        uint64_t pid = 0;
         cleanup_buf struct buf body = BUF_INIT;
         cleanup_json json_t *status = NULL;
         int step = lk_conn_open(&c, socket, STATUS_REQUEST, strlen(STATUS_REQUEST));
@@ -59,7 +60,8 @@ static char *request_version(const char *socket)
         lk_conn_close(&c);
         if (step == LK_REPLY_DONE)
                 status = json_read(buf_text(&body), body.len, NULL, 0);
-        return mem_strdup(json_str(status, "version"));
+        running->version = mem_strdup(json_str(status, "version"));
+        running->pid = json_u64(status, "pid", &pid) ? (pid_t)pid : 0;
 }
 
 struct check_running check_running_find(const struct config *config)
@@ -75,12 +77,12 @@ struct check_running check_running_find(const struct config *config)
         else
                 return running;
         operators = mem_printf("%s/" STATE_SOCKET_FILE, running.state_dir);
-        running.version = request_version(operators);
+        request_status(operators, &running);
         for (size_t i = 0; i < listeners->len && !running.version; i++) {
                 const struct listener *l = &listeners->items[i];
 
                 if (l->kind == &listener_unix && !l->consumers_only && !l->metrics_only)
-                        running.version = request_version(l->address);
+                        request_status(l->address, &running);
         }
         return running;
 }

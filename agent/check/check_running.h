@@ -3,12 +3,14 @@
 #define AGENT_CHECK_RUNNING_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 struct config;
 
 struct check_running {
         const char *state_dir; /* The directory that an agent has locked, or NULL if none runs. Borrowed from the configuration. */
         char *version;         /* NULL if no agent runs, or if it did not report its version. */
+        pid_t pid;             /* As the agent has reported it, or 0. */
 };
 
 struct check_running check_running_find(const struct config *config);

@@ -12,6 +12,7 @@
 struct unit_rows {
         struct check_report *report;
         struct name_map *by_unit;
+        pid_t agent;
 };
 
 /* A set is a JSON object whose values do not matter. Return: borrowed. */
@@ -79,7 +80,8 @@ static void check_each(struct unit_rows *rows, const struct config_hooks *hooks,
                         row = check_row_new(rows->report, "unit \"%s\"", hook->unit);
                         name_map_put(rows->by_unit, hook->unit, row);
                 }
-                r = runner_unit_check(hook->unit, hook->action, hook->has_default_action ? &delivery : &nothing, &why);
+                r = runner_unit_check(hook->unit, hook->action, hook->has_default_action ? &delivery : &nothing,
+                                      rows->agent, &why);
                 if (r != 0)
                         check_note(row, r > 0 ? CHECK_FAILS : CHECK_UNKNOWN, "%s", why);
         }
@@ -103,11 +105,11 @@ static void check_secret(struct unit_rows *rows, const struct config *config, co
                    (struct runner_delivery){.secrets = secrets, .blocks = config->credential_blocks});
 }
 
-void check_units(const struct config *config, const struct check_uses *uses, struct check_report *report)
+void check_units(const struct config *config, const struct check_uses *uses, pid_t agent, struct check_report *report)
 {
         const struct renders_config *templates = config_part(config, &render_part);
         cleanup_name_map struct name_map *by_unit = name_map_new(1);
-        struct unit_rows rows = {report, by_unit};
+        struct unit_rows rows = {report, by_unit, agent};
 
         for (size_t i = 0; i < config->secrets_len; i++)
                 check_secret(&rows, config, &config->secrets[i], uses);

@@ -2,6 +2,8 @@
 #ifndef AGENT_CHECK_UNIT_H
 #define AGENT_CHECK_UNIT_H
 
+#include <sys/types.h>
+
 #include "common/json/json.h"
 
 struct check_report;
@@ -16,7 +18,7 @@ struct check_uses {
 
 void check_unit_note_secret(const struct check_uses *uses, const char *destination, const struct spec *spec);
 void check_unit_note_file(const struct check_uses *uses, const char *destination, const char *path);
-/* Call it once, after the templates. */
-void check_units(const struct config *config, const struct check_uses *uses, struct check_report *report);
+/* Call it once, after the templates. agent is the PID of the running agent, or 0. */
+void check_units(const struct config *config, const struct check_uses *uses, pid_t agent, struct check_report *report);
 
 #endif

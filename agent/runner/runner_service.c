@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "agent/runner/runner.h"
 #include "common/mem.h"
@@ -25,6 +26,7 @@ struct inquiry {
         sd_bus_error *error;
         const struct runner_delivery *delivery;
         struct service *service;
+        char **sandboxed;        /* The paths that the agent's unit hides from the agent, but not from this process. */
         bool are_requests_known; /* The agent has seen every request of the unit's last start. */
 };
 
@@ -54,9 +56,35 @@ static void note_hidden(struct service *service, const char *path)
                 service->hidden_path = mem_strdup(path);
 }
 
+static bool is_sandboxed(const struct inquiry *q, const char *path)
+{
+        for (char **entry = q->sandboxed; path && entry && *entry; entry++) {
+                const char *hidden = *entry + strspn(*entry, "-+");
+
+                if (fnmatch(hidden, path, FNM_PATHNAME | FNM_LEADING_DIR) == 0 && access(hidden, F_OK) == 0)
+                        return true;
+        }
+        return false;
+}
+
+/* Return: as realpath(3) in the agent. */
+static char *resolve(const struct inquiry *q, const char *source)
+{
+        char *real = realpath(source, NULL);
+        int error = errno;
+
+        if (is_sandboxed(q, source) || is_sandboxed(q, real)) {
+                free(real);
+                real = NULL;
+                error = EACCES;
+        }
+        errno = error;
+        return real;
+}
+
 static void examine_path(struct inquiry *q, const char *source)
 {
-        char *real_source = realpath(source, NULL);
+        char *real_source = resolve(q, source);
 
         if (!real_source && errno == EACCES)
                 note_hidden(q->service, source);
@@ -220,8 +248,39 @@ static int read_text(const struct inquiry *q, const char *property, char **ret_t
         return r;
 }
 
-int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery *delivery, sd_bus_error *error,
-                    struct service *ret_service)
+static void add_path(char ***list, size_t *len, const char *path)
+{
+        *list = mem_resize(*list, *len + 2, sizeof(**list));
+        (*list)[(*len)++] = mem_strdup(path);
+        (*list)[*len] = NULL;
+}
+
+/* Return: new: the paths that the unit of this process hides from it; NULL if there are none, or if it is not in a service. */
+static char **sandbox_of(sd_bus *bus, pid_t agent)
+{
+        static const char *const homes[] = {"/home", "/root", "/run/user"};
+        cleanup_msg sd_bus_message *reply = NULL, *list = NULL, *home = NULL;
+        struct inquiry q = {.bus = bus};
+        const char *text;
+        char **paths = NULL;
+        size_t len = 0;
+
+        if (sd_bus_call_method(bus, MANAGER_NAME, MANAGER_PATH, MANAGER_NAME ".Manager", "GetUnitByPID", NULL, &reply,
+                               "u", (uint32_t)agent) < 0 ||
+            sd_bus_message_read(reply, "o", &q.object) < 0)
+                return NULL;
+        if (open_list(&q, "InaccessiblePaths", "as", &list) > 0)
+                while (sd_bus_message_read(list, "s", &text) > 0)
+                        add_path(&paths, &len, text);
+        if (sd_bus_get_property(bus, MANAGER_NAME, q.object, SERVICE, "ProtectHome", NULL, &home, "s") >= 0 &&
+            sd_bus_message_read(home, "s", &text) > 0 && strcmp(text, "yes") == 0)
+                for (size_t i = 0; i < array_len(homes); i++)
+                        add_path(&paths, &len, homes[i]);
+        return paths;
+}
+
+int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery *delivery, pid_t agent,
+                    sd_bus_error *error, struct service *ret_service)
 {
         struct inquiry q = {.bus = bus, .error = error, .delivery = delivery, .service = ret_service};
         bool may_take_secret = (delivery->files || delivery->blocks) && fnmatch("*.service", unit, 0) == 0;
@@ -239,8 +298,13 @@ int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery 
                 ret_service->is_running = strcmp(state, "inactive") != 0 && strcmp(state, "failed") != 0;
                 r = sd_bus_get_property_trivial(bus, MANAGER_NAME, object, UNIT, "CanReload", error, 'b', &can_reload);
         }
-        if (r >= 0 && can_reload && may_take_secret)
+        if (r >= 0 && can_reload && may_take_secret) {
+                q.sandboxed = agent > 0 ? sandbox_of(bus, agent) : NULL;
                 r = examine_inputs(&q);
+                for (char **path = q.sandboxed; path && *path; path++)
+                        mem_free(*path);
+                mem_free(q.sandboxed);
+        }
         free(object);
         return r < 0 ? r : 0;
 }

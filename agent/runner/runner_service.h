@@ -3,6 +3,7 @@
 #define AGENT_RUNNER_SERVICE_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 #include <systemd/sd-bus.h>
 
 #define MANAGER_NAME "org.freedesktop.systemd1"
@@ -18,8 +19,12 @@ struct service {
         char *hidden_path;
 };
 
-/* Changes nothing in systemd. Call service_done() even after a failure. Return: 0; -errno, and error may say why. */
-int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery *delivery, sd_bus_error *error, struct service *ret_service);
+/*
+ * Changes nothing in systemd. A caller outside the agent's sandbox passes the agent's PID, and then sees no more than the agent does.
+ * Any other passes 0. Call service_done() even after a failure. Return: 0; -errno, and error may say why.
+ */
+int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery *delivery, pid_t agent, sd_bus_error *error,
+                    struct service *ret_service);
 void service_done(struct service *service);
 
 #endif

@@ -133,7 +133,7 @@ int program_unit(const struct runner_command *c)
         int r = sd_bus_open_system(&bus);
 
         if (r >= 0 && (c->delivery.files || c->delivery.blocks))
-                r = service_examine(bus, c->unit, &c->delivery, &error, &service);
+                r = service_examine(bus, c->unit, &c->delivery, 0, &error, &service);
         if (r >= 0)
                 return act(bus, c, &service);
         dprintf(STDERR_FILENO, "%s of %s: %s\n", c->action, c->unit, reason_of(&error, r));
@@ -162,7 +162,8 @@ static int probe(sd_bus *bus, const char *unit, const char *action, sd_bus_error
         return 0;
 }
 
-int runner_unit_check(const char *unit, const char *action, const struct runner_delivery *delivery, char **ret_why)
+int runner_unit_check(const char *unit, const char *action, const struct runner_delivery *delivery, pid_t agent,
+                      char **ret_why)
 {
         __attribute__((cleanup(sd_bus_error_free))) sd_bus_error error = SD_BUS_ERROR_NULL;
         __attribute__((cleanup(sd_bus_close_unrefp))) sd_bus *bus = NULL;
@@ -170,7 +171,7 @@ int runner_unit_check(const char *unit, const char *action, const struct runner_
         int r = sd_bus_open_system(&bus);
 
         if (r >= 0)
-                r = service_examine(bus, unit, delivery, &error, &service);
+                r = service_examine(bus, unit, delivery, agent, &error, &service);
         if (r < 0) {
                 *ret_why = mem_printf("systemd cannot be asked: %s", reason_of(&error, r));
                 return r;

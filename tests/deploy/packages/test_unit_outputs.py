@@ -124,6 +124,18 @@ def check(d):
     return rows[0]
 
 
+@pytest.mark.parametrize("path", ["/opt/app.env", "/home/app.env"])
+def test_check_knows_what_the_sandbox_hides_from_the_hook(site, path):
+    d = site
+    start_app(d, secret(ENV_FILE), f"EnvironmentFile=-{path}\n{RELOAD}")
+    d.box.sh(f"""sed -i 's/format = "env" }}/& {HOOK}/' {CONFIG}""")
+    assert check(d).startswith(f"fails: the agent cannot see {path}")
+    d.box.drop_in("leasekeeperd.service", "[Service]\nInaccessiblePaths=\nProtectHome=no\n")
+    d.box.sh("systemctl restart leasekeeperd")
+    assert check(d) == "ok"
+    d.box.sh("leasekeeper rotate app && leasekeeper wait -strict -timeout 60s")
+
+
 @pytest.mark.ci
 def test_hidden_link_to_a_file_keeps_the_lease_until_the_action_is_set(site):
     d = site

@@ -404,7 +404,8 @@ static void check_names_the_refused_verb(void **state)
                 refused_method = cases[i].refused_method;
                 start_manager(*state);
                 refused_method = NULL;
-                assert_int_equal(runner_unit_check("done.service", cases[i].action, &delivery, &why), cases[i].result);
+                assert_int_equal(runner_unit_check("done.service", cases[i].action, &delivery, 0, &why),
+                                 cases[i].result);
                 assert_true(cases[i].why ? why && strstr(why, cases[i].why) : !why);
                 stop_manager(*state);
         }
