@@ -65,6 +65,14 @@ services_is_refused() {
         esac
 }
 
+# services_loses_directory UNIT PID: succeeds if a command of the unit uses RUNTIME_DIRECTORY, and the restart would add the
+# directory of the state to that variable.
+services_loses_directory() {
+        ! grep -qz '^RUNTIME_DIRECTORY=.*\.state' "/proc/$2/environ" &&
+                systemctl show --property=RuntimeDirectory --value "$1" | grep -q '\.state' &&
+                systemctl show "$1" | grep -q '^Exec.*argv.*RUNTIME_DIRECTORY'
+}
+
 # services_check UNIT: runs the unit's command with -check. It fails if that reports errors, a required file that cannot be written,
 # or a file that the new version would close.
 # Only systemd can run a command with a wrapper, a variable or a quoted argument, so such a unit passes with a notice.
@@ -72,6 +80,11 @@ services_check() (
         unit=$1 output=
         pid=$(systemctl show --property=MainPID --value "$unit")
         [ "$pid" != 0 ] || return 0 # There is no old process to keep.
+        if services_loses_directory "$unit" "$pid"; then
+                services_hold_back "$unit" "leasekeeper: a command in $unit uses RUNTIME_DIRECTORY, which will name two directories" \
+                        "write the path in place of that variable, and run systemctl daemon-reload"
+                return 1
+        fi
         set -f
         # shellcheck disable=SC2046  # systemctl prints the arguments without quotes.
         set -- $(systemctl show --property=ExecStart --value "$unit" | sed -n '/[$]/!s/.* argv\[\]=\([^;]*\) ;.*/\1/p')
