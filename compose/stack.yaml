@@ -8,7 +8,8 @@
 # This stack includes neither Vault nor the database. If they run in containers, attach them to the networks `vault` and `data`,
 # under the names `vault` and `db`. Otherwise remove `internal` from those networks, and set the address in compose/agent/agent.hcl.
 #
-# At an upgrade, change LEASEKEEPER_TAG first, and STATE_TAG in a second deployment. Replacing both containers at once erases the state.
+# For other images, set LEASEKEEPER_TAG and STATE_TAG. At an upgrade, change the former first, and the latter in a second deployment.
+# Replacing both containers at once erases the state.
 #
 # Swarm does not support security_opt, so set "no-new-privileges": true in each node's daemon.json. There are no health checks,
 # because Swarm replaces an unhealthy container, and a restart cannot fix an outage of Vault or the database.
@@ -32,7 +33,7 @@ services:
     # The agent keeps its token in the volume "state", so the app must not mount that.
     volumes: ["run:/run/leasekeeper", "state:/run/leasekeeper.state"]
     configs:
-      - {source: agent, target: /etc/leasekeeper/agent.hcl}
+      - {source: agent-3, target: /etc/leasekeeper/agent.hcl}
       - {source: vault-ca, target: /run/vault-ca/ca.pem}
     secrets:
       - {source: role-id, target: /run/credentials/role-id, uid: "64013", gid: "64014", mode: 0400}
@@ -89,7 +90,8 @@ volumes:
     driver_opts: {type: tmpfs, device: tmpfs, o: "size=8m,mode=0700,uid=64013,nosuid,nodev,noexec"}
 
 configs:
-  agent: {file: ./agent/agent.hcl}
+  # Swarm cannot change a config, so give this one a new name after each edit of the file.
+  agent-3: {file: ./agent/agent.hcl}
   vault-ca: {external: true, name: notes-vault-ca}
 
 secrets:

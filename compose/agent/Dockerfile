@@ -15,7 +15,6 @@ COPY common common
 RUN make -j2 BUILD=/out /out/libcommon.a
 COPY agent agent
 RUN make -j2 BUILD=/out /out/leasekeeperd && strip /out/leasekeeperd
-COPY compose/agent/sdnotify.c compose/agent/
 # The linker warns about user lookups in a static program. standalone.c restricts them to files, so they load no library.
 RUN make -j2 BUILD=/out /out/standalone/leasekeeper && strip /out/standalone/leasekeeper
 COPY compose/agent/client-licenses.sh LICENSE ./
