@@ -5,7 +5,7 @@ bench.py [app] [agent] [templates] [certificates] [fetch] [delivery] [consumers]
          [latency]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
-BENCH_ROUNDS=5 BENCH_SECONDS=3    what they say; the proxy's and the relay's throughput has at least
+BENCH_ROUNDS=5 BENCH_SECONDS=3    what they say; the proxy's throughput has at least
                            that many rounds, each of 10 s
 BENCH_MINUTES=15           the most time for a part that adds rounds until its ratios are precise
 BENCH_RELEASE=1.4.0        compares with that release instead of the previous one
@@ -66,7 +66,7 @@ class Plan:
 
     rounds: int = 5
     seconds: int = 3
-    # The throughput of the proxy and the relay varies so much that their rounds are longer, and they add rounds up to a time limit.
+    # The throughput of the proxy varies so much that its rounds are longer, and it adds rounds up to a time limit.
     long_seconds: int = 10
     part_limit_seconds: int = 15 * 60
     rotation_seconds: int = 15

@@ -11,7 +11,7 @@ import releases
 
 VERSION = os.environ.get("BENCH_RELEASE", releases.PREVIOUS)
 NO_WORSE = "<= 1.1"  # The goal of a ratio to the previous release. It allows a tenth for noise and for new features.
-PROGRAMS = ("leasekeeperd", "notesd")
+PROGRAMS = ("leasekeeperd", "leasekeeper", "notesd")
 
 
 def program(name: str, folder: str) -> str:

@@ -15,7 +15,6 @@ import report
 from cli import command
 from daemons import base_env
 
-previous.PROGRAMS += ("leasekeeper",)
 
 OURS, DIRECT = "leasekeeper exec", "direct"
 REPEATS = 10
