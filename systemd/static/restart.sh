@@ -68,9 +68,9 @@ services_is_refused() {
 # services_loses_directory UNIT PID: succeeds if a command of the unit uses RUNTIME_DIRECTORY, and the restart would add the
 # directory of the state to that variable.
 services_loses_directory() {
-        ! grep -qz '^RUNTIME_DIRECTORY=.*\.state' "/proc/$2/environ" &&
+        systemctl show "$1" | grep -q '^Exec.*argv.*RUNTIME_DIRECTORY' &&
                 systemctl show --property=RuntimeDirectory --value "$1" | grep -q '\.state' &&
-                systemctl show "$1" | grep -q '^Exec.*argv.*RUNTIME_DIRECTORY'
+                ! grep -qz '^RUNTIME_DIRECTORY=.*\.state' "/proc/$2/environ"
 }
 
 # services_check UNIT: runs the unit's command with -check. It fails if that reports errors, a required file that cannot be written,
