@@ -189,6 +189,7 @@ def write_private(path, text, mode=0o600):
     with contextlib.suppress(FileNotFoundError):
         os.unlink(path)
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+    os.fchmod(fd, mode)  # The umask must not narrow it.
     with os.fdopen(fd, "w", encoding="utf-8") as f:
         f.write(text)
 

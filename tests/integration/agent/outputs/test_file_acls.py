@@ -62,7 +62,8 @@ class Site:
 
     def file(self, name, case):
         path = self.top / name / "out"
-        path.parent.mkdir(0o755)
+        path.parent.mkdir()
+        path.parent.chmod(0o755)
         os.chown(path.parent, self.agent.uid, -1)
         path.write_text("old")
         os.chown(path, self.agent.uid, case.gid)
