@@ -86,7 +86,8 @@ def test_an_image_that_saves_its_credentials_needs_the_command_of_the_page(creat
     redmine.type(START)
     check_trial_rotation(redmine)
 
-    redmine.edit("app", {"command": shown["command"][-1].partition("&& exec ")[2]})
+    *declaration, script = shown["command"]
+    redmine.edit("app", {"command": [*declaration, script.partition("&& ")[2]]})
     redmine.type(START)
     old = redmine.user()
     wait_until("the saved credentials", lambda: old in redmine.try_exec("app", "cat", "config/database.yml").stdout)
