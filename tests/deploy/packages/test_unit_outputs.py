@@ -124,7 +124,7 @@ def check(d):
     return rows[0]
 
 
-@pytest.mark.parametrize("path", ["/opt/app.env", "/home/app.env"])
+@pytest.mark.parametrize("path", ["/opt/app.env", "/run/user/app.env"])
 def test_check_knows_what_the_sandbox_hides_from_the_hook(site, path):
     d = site
     start_app(d, secret(ENV_FILE), f"EnvironmentFile=-{path}\n{RELOAD}")
