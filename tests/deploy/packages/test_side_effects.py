@@ -70,6 +70,20 @@ def test_purge_leaves_the_agent_that_replaced_the_package(own_box, debs):
     box.sh("test -s /etc/credstore.encrypted/leasekeeper.secret-id")
 
 
+def test_removal_leaves_the_running_agent_of_another_installation(own_box, debs):
+    box = start_agent(own_box, [debs.agent])
+    units = "/usr/local/lib/systemd/system"
+    box.sh(f"mkdir -p {units} && cp /usr/sbin/leasekeeperd /usr/local/sbin/ && cp /usr/bin/leasekeeper /usr/local/bin/ && "
+           f"cd /lib/systemd/system && cp leasekeeperd.socket run-leasekeeper*.mount {units}/ && "
+           f"sed s,/usr/,/usr/local/, leasekeeperd.service >{units}/leasekeeperd.service")
+    box.sh("systemctl daemon-reload && systemctl restart leasekeeperd")
+    pid = box.pid("leasekeeperd")
+    with Unchanged(own_box):
+        assert "/usr/local/sbin/leasekeeperd is also installed" in box.sh("dpkg -r leasekeeper-agent")
+        assert box.pid("leasekeeperd") == pid
+        box.sh("systemctl restart leasekeeperd")
+
+
 def test_purge_spares_a_mounted_directory_and_a_unit_with_a_similar_name(own_box, debs):
     box = start_agent(own_box, [debs.agent])
     box.sh("mkdir -p /srv/app /run/leasekeeper.d/app && echo mine >/srv/app/data && mount --bind /srv/app /run/leasekeeper.d/app")
