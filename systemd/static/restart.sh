@@ -129,7 +129,8 @@ services_restart() {
 # A pattern matches only loaded units, so it is no error if there are none.
 services_stop_netlink() {
         [ -d /run/systemd/system ] || return 0
-        systemctl stop 'leasekeeperd-netlink*.socket' && systemctl reset-failed 'leasekeeperd-netlink*.socket'
+        # systemctl would advise the daemon-reload that follows anyway.
+        SYSTEMD_LOG_LEVEL=err systemctl stop 'leasekeeperd-netlink*.socket' && systemctl reset-failed 'leasekeeperd-netlink*.socket'
 }
 
 # services_remove_netlink UNIT_DIR: does what a package manager would do with those units. If systemd has loaded them from another
