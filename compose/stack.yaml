@@ -26,7 +26,7 @@ x-hardened: &hardened
 services:
   agent:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${LEASEKEEPER_TAG:-2.0.0}
+    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${LEASEKEEPER_TAG:-3.0.0}
     # The agent must be in the app's group to give it the socket. Swarm has no group_add, so that is the agent's primary group.
     user: "64013:64014"
     networks: [vault]
@@ -46,7 +46,7 @@ services:
   # Docker empties a tmpfs volume when its last container stops. This one only keeps the agent's volumes mounted, and cannot enter them.
   state:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${STATE_TAG:-2.0.0}
+    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/agent:${STATE_TAG:-3.0.0}
     entrypoint: [sleep, infinity]
     user: "65534:65534"
     networks: [state]
@@ -59,7 +59,7 @@ services:
 
   app:
     <<: *hardened
-    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-2.0.0}
+    image: ${LEASEKEEPER_IMAGES:-localhost/leasekeeper}/app-mariadb:${LEASEKEEPER_TAG:-3.0.0}
     user: "64014:64014"
     command: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
     # Set NOTES_ALLOWED_HOSTS to the names that clients use, separated by spaces. Other names get 421.

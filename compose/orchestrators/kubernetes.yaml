@@ -99,7 +99,7 @@ spec:
       initContainers:
         # An emptyDir is world-writable, and the agent refuses to create its socket in such a directory.
         - name: folder
-          image: localhost/leasekeeper/agent:2.0.0
+          image: localhost/leasekeeper/agent:3.0.0
           command: [install, -d, -m, "0710", -g, notes, /volume/run]
           securityContext: &agent
             runAsUser: 64013
@@ -111,7 +111,7 @@ spec:
             - {name: memory, mountPath: /volume}
         # The app starts once this sidecar's startup probe has passed, and is stopped before the sidecar.
         - name: agent
-          image: localhost/leasekeeper/agent:2.0.0
+          image: localhost/leasekeeper/agent:3.0.0
           restartPolicy: Always
           securityContext: *agent
           startupProbe:
@@ -135,7 +135,7 @@ spec:
             - {name: vault-login, mountPath: /run/vault-login, readOnly: true}
       containers:
         - name: app
-          image: localhost/leasekeeper/app-mariadb:2.0.0
+          image: localhost/leasekeeper/app-mariadb:3.0.0
           args: [--listen, "http://0.0.0.0:5000", --listen, "https://0.0.0.0:5443", --consumer, app]
           env:
             - name: POD_IP

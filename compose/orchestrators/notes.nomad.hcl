@@ -71,7 +71,7 @@ job "notes" {
 
       # Every task can write to /alloc, so the socket gets a directory that belongs to the agent.
       config {
-        image           = "localhost/leasekeeper/agent:2.0.0"
+        image           = "localhost/leasekeeper/agent:3.0.0"
         command         = "sh"
         args            = ["-c", "install -d -m 0710 -g notes /alloc/leasekeeper && exec leasekeeperd -config /etc/leasekeeper/agent.hcl"]
         group_add       = ["64014"]
@@ -165,7 +165,7 @@ END
       }
 
       config {
-        image           = "localhost/leasekeeper/app-mariadb:2.0.0"
+        image           = "localhost/leasekeeper/app-mariadb:3.0.0"
         args            = ["--listen", "http://0.0.0.0:5000", "--listen", "https://0.0.0.0:5443", "--consumer", "app"]
         ports           = ["http", "https"]
         readonly_rootfs = true

@@ -4,7 +4,7 @@
 
   <groupId>leasekeeper</groupId>
   <artifactId>leasekeeper-hikari</artifactId>
-  <version>2.0.0</version>
+  <version>3.0.0</version>
   <description>Rotates the credentials of a HikariCP pool with leasekeeperd.</description>
   <licenses>
     <license>

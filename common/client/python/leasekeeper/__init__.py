@@ -4,4 +4,4 @@ from ._client import Client
 from ._protocol import Error, Secret
 
 __all__ = ["Client", "Error", "Secret"]
-__version__ = "2.0.0"
+__version__ = "3.0.0"
