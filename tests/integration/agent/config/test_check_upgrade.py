@@ -18,7 +18,7 @@ from manual import blocks_in, section_of
 from servers import Process, free_port, wait_until
 from vault import FakeVault
 
-FROM_1, FROM_2, UPGRADED = "1.4.0", "2.9.9", ""
+FROM_1, FROM_2, UPGRADED = "1.4.0", "2.0.0", ""
 PROGRAM, CLIENT = Path(bin_dir(), "leasekeeperd"), Path(bin_dir(), "leasekeeper")
 ALLOW = 'allow { user = "@UID" }'
 LISTENER = 'listener "unix" { address = "@/agent.sock" }\n'
