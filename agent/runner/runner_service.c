@@ -284,7 +284,7 @@ int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery 
 {
         struct inquiry q = {.bus = bus, .error = error, .delivery = delivery, .service = ret_service};
         bool may_take_secret = (delivery->files || delivery->blocks) && fnmatch("*.service", unit, 0) == 0;
-        cleanup_free char *state = NULL;
+        cleanup_free char *load_state = NULL, *state = NULL;
         char *object = NULL;
         int can_reload = 0, r = sd_bus_path_encode(MANAGER_PATH "/unit", unit, &object);
 
@@ -293,8 +293,11 @@ int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery 
         if (r >= 0)
                 r = read_text(&q, "Id", &ret_service->name);
         if (r >= 0)
+                r = read_text(&q, "LoadState", &load_state);
+        if (r >= 0)
                 r = read_text(&q, "ActiveState", &state);
         if (r >= 0) {
+                ret_service->is_missing = strcmp(load_state, "not-found") == 0;
                 ret_service->is_running = strcmp(state, "inactive") != 0 && strcmp(state, "failed") != 0;
                 r = sd_bus_get_property_trivial(bus, MANAGER_NAME, object, UNIT, "CanReload", error, 'b', &can_reload);
         }

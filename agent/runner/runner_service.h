@@ -12,7 +12,8 @@
 struct runner_delivery;
 
 struct service {
-        char *name; /* The real name, even if the hook has an alias. */
+        char *name;      /* The real name, even if the hook has an alias. */
+        bool is_missing; /* systemd has found no unit file. */
         bool is_running;
         bool needs_restart; /* It can reload, but takes the secret only when it starts. */
         /* It can reload, and this path of its environment or credentials may be a link to the secret. NULL with needs_restart. */
@@ -23,8 +24,8 @@ struct service {
  * Changes nothing in systemd. A caller outside the agent's sandbox passes the agent's PID, and then sees no more than the agent does.
  * Any other passes 0. Call service_done() even after a failure. Return: 0; -errno, and error may say why.
  */
-int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery *delivery, pid_t agent, sd_bus_error *error,
-                    struct service *ret_service);
+int service_examine(sd_bus *bus, const char *unit, const struct runner_delivery *delivery, pid_t agent,
+                    sd_bus_error *error, struct service *ret_service);
 void service_done(struct service *service);
 
 #endif

@@ -176,6 +176,11 @@ int runner_unit_check(const char *unit, const char *action, const struct runner_
                 *ret_why = mem_printf("systemd cannot be asked: %s", reason_of(&error, r));
                 return r;
         }
+        /* This is no failure, because a site may install the agent before the application. */
+        if (service.is_missing) {
+                *ret_why = mem_printf("systemd has no unit %s; correct the name, or install that unit", unit);
+                return -ENOENT;
+        }
         if (service.hidden_path) {
                 *ret_why = mem_printf(SET_ACTION, service.hidden_path);
                 return 1;

@@ -154,6 +154,12 @@ def test_hidden_link_to_a_file_keeps_the_lease_until_the_action_is_set(site):
     assert check(d) == "ok"
 
 
+def test_check_reports_a_unit_that_does_not_exist(site):
+    start_app(site, secret(HOOK), RELOAD)
+    site.box.sh(f"sed -i '/on_change/s/app.service/ap.service/' {CONFIG}")
+    assert check(site).startswith("not checked: systemd has no unit ap.service")
+
+
 def permit(d, *verbs):
     d.box.sh(f"sed -i '/verbs =/s/\\[.*]/{json.dumps(verbs)}/' {RULES}")
 

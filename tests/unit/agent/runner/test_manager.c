@@ -34,7 +34,8 @@ static const char *job_type; /* of our own unit's job; NULL: it has none */
 
 static struct service { /* The properties of a hook's unit. */
         bool can_reload;
-        const char *state, *environment_file;
+        const char *state;
+        const char *environment_file; /* NULL stands for a unit that does not exist. */
         const char *credential; /* The source of the credential "id". NULL stands for a systemd without credentials. */
         const char *import;     /* The pattern of ImportCredential=. NULL stands for a systemd before 254. */
 } service;
@@ -95,6 +96,8 @@ static int tell_property(sd_bus_message *m)
                 return sd_bus_reply_method_return(m, "v", "b", service.can_reload);
         if (strcmp(name, "ActiveState") == 0)
                 return sd_bus_reply_method_return(m, "v", "s", service.state);
+        if (strcmp(name, "LoadState") == 0)
+                return sd_bus_reply_method_return(m, "v", "s", service.environment_file ? "loaded" : "not-found");
         if (strcmp(name, "EnvironmentFiles") == 0)
                 return sd_bus_reply_method_return(m, "v", "a(sb)", 2, "/etc/other", 1, service.environment_file, 0);
         if (strcmp(name, "LoadCredential") == 0 && !service.credential)
@@ -394,13 +397,15 @@ static void check_names_the_refused_verb(void **state)
                 {"active", "/etc/env", "try-restart", "TryRestartUnit", 1, "\"try-restart\" on real.service"},
                 {"active", "/etc/env", "start", "StartUnit", -EOPNOTSUPP, "cannot be tested"},
                 {"active", "/hidden/env", "reload-or-restart", NULL, 1, SET_ACTION},
+                {"inactive", NULL, "reload-or-restart", NULL, -ENOENT, "systemd has no unit done.service"},
         };
 
         delivery = (struct runner_delivery){.files = output_files};
         for (size_t i = 0; i < array_len(cases); i++) {
                 cleanup_free char *why = NULL;
 
-                service = (struct service){true, cases[i].state, cases[i].environment_file, NULL, NULL};
+                service = (struct service){cases[i].environment_file != NULL, cases[i].state, cases[i].environment_file,
+                                           NULL, NULL};
                 refused_method = cases[i].refused_method;
                 start_manager(*state);
                 refused_method = NULL;
