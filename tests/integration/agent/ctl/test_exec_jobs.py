@@ -183,12 +183,21 @@ def test_slow_exit_is_reported_until_the_restart(site):
     (["--version"], "--version"),
     (["-entrypoint", "-h", "-entrypoint", "--", "-entrypoint", "", "x"], "-h --  x"),
     (["-on-change", "restart", "-restart-signal", "INT", "--", "-x"], "-x"),
+    (["leasekeeper", "exec", "-on-change", "restart", "--", "x"], "leasekeeper exec -on-change restart -- x"),
+    (["watcher", "-on-change", "restart"], "watcher -on-change restart"),
     ([], ""),
 ])
 def test_words_after_the_entry_point_belong_to_the_program(site, words, expected):
     site.start(site.api())
     entry_point = [word for part in ("", "sh", "-c", 'printf %s "$*"', "sh") for word in ("-entrypoint", part)]
     assert site.succeed("exec", *KEY, *entry_point, *words) == expected
+
+
+def test_entry_point_word_without_its_option_is_refused(site):
+    """The entrypoint of a Compose file ends with "-entrypoint java -jar /app.jar", and its command follows."""
+    site.start(site.api())
+    done = site.run("exec", *KEY, "-entrypoint", "echo", "-jar", "/app.jar", "-on-change", "restart", "--")
+    assert (done.returncode, done.stdout) == (2, "") and "put -entrypoint before each word" in done.stderr
 
 
 def test_limit_of_secrets_is_named(site):
