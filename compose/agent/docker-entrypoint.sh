@@ -14,8 +14,17 @@ copy_client() {
                 sync "$client_copy" && mv -fT "$client_copy" "$1/leasekeeper"
 }
 
+# A new image is checked beside the running one, and must not replace the application's client before the upgrade.
+only_inspects() {
+        [[ ${1:-} =~ ^(policy|version)$ ]] && return
+        for word; do
+                [[ $word =~ ^--?(check(=.*)?|version|help|h)$ ]] && [[ $1 =~ ^(-.*|agent|proxy|leasekeeperd|vault|bao)$ ]] && return
+        done
+        return 1
+}
+
 # An application that reads files needs no client, so a failure does not stop the agent.
-if [ -n "${LEASEKEEPER_CLIENT_DIR:-}" ] && ! copy_client "$LEASEKEEPER_CLIENT_DIR"; then
+if [ -n "${LEASEKEEPER_CLIENT_DIR:-}" ] && ! only_inspects "$@" && ! copy_client "$LEASEKEEPER_CLIENT_DIR"; then
         rm -f "$client_copy"
         echo "warning: cannot copy leasekeeper to $LEASEKEEPER_CLIENT_DIR; mount a volume there that uid $UID can write" >&2
 fi

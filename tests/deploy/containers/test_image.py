@@ -221,3 +221,12 @@ def test_a_client_that_cannot_be_copied_does_not_stop_the_start(shell):
     for options in (["--read-only"], ["--tmpfs=/opt/leasekeeper:size=4k,mode=0777"]):
         *_, warning, last = shell(script, *options)
         assert warning.startswith("warning: cannot copy leasekeeper to /opt/leasekeeper") and last == "started"
+
+
+@pytest.mark.parametrize("words", ["-config /config/agent.json -check", "agent -config=/config/agent.json -check=live", "--version",
+                                   "policy -config /config/agent.json"])
+def test_inspection_does_not_replace_the_applications_client(shell, words):
+    script = f"""echo old >/opt/leasekeeper/leasekeeper
+        LEASEKEEPER_CLIENT_DIR=/opt/leasekeeper docker-entrypoint.sh {words} >/dev/null 2>&1 || true
+        head -c 4 /opt/leasekeeper/leasekeeper"""
+    assert shell(script) == ["old"]
