@@ -9,6 +9,7 @@
 
 #define REAPER_NAME "lk-reaper"
 #define REAPER_FD   3 /* The reaper's end of its socket. A script may write to /proc/$PPID/fd/1 or 2. */
+#define REAPER_EXIT_DAEMON 3 /* The exit status by which a reaper passes a true result of reaper_run() on. */
 
 struct reaper_settings {
         uint64_t kill_after_usec; /* The delay of REAPER_KILL_LATER. */
@@ -40,7 +41,8 @@ bool reaper_take_status(int fd, int *ret_status);
 /*
  * The caller is a subreaper, and the program's parent. This closes the descriptors above REAPER_FD, and returns when nothing is left
  * to wait for. Its messages on stderr begin with the supervisor's name.
+ * Return: whether the program has exited by itself, and has left a process running.
  */
-void reaper_run(pid_t program, const char *supervisor);
+bool reaper_run(pid_t program, const char *supervisor);
 
 #endif

@@ -140,8 +140,7 @@ void ctl_exec_reaper(int argc, char **argv)
                 return;
         if (parse_u64(argv[1], strlen(argv[1]), INT32_MAX, &program) < 0 || program == 0)
                 _exit(CTL_MISUSE);
-        reaper_run((pid_t)program, "leasekeeper");
-        _exit(CTL_DONE);
+        _exit(reaper_run((pid_t)program, "leasekeeper") ? REAPER_EXIT_DAEMON : CTL_DONE);
 }
 
 /* --- the supervisor --- */

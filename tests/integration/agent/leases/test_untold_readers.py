@@ -104,3 +104,68 @@ def test_unit_that_loaded_a_credential_is_told_only_by_a_hook(site, hook, renewe
     assert works(site, login)
     sighup(site)
     assert [lease["renewed"] for lease in entry(site)["expiring"]] == renewed
+
+
+PRINT_LOGIN = 'echo "{\\"username\\": \\"$USERNAME\\", \\"password\\": \\"$PASSWORD\\"}" >"$0"'
+UNTIL_STOP = 'while test ! -e "${0%/*}/stop"; do sleep 0.1; done'
+FOREGROUND = "run it in the foreground"
+
+
+def start_reader(site, options, script):
+    process = site.execute(*options, "-env-all", "db", "--", "sh", "-c", f"{PRINT_LOGIN}; {script}", str(site.agent.dir / "login"))
+    return process, json.loads(site.agent.wait_file("login", 1)[0])
+
+
+def assert_left_to_expire(site, login):
+    wait_until("the old lease to be left to expire", lambda: "is left to expire" in site.succeed("status"))
+    assert works(site, login)
+
+
+def has_untold_reader(site):
+    return '"plain_reader":true' in site.agent.read("state/secret-db.json")
+
+
+def test_program_that_ignores_changes_is_not_told(site):
+    site.start(block(site))
+    _, login = start_reader(site, ["-on-change", "ignore"], UNTIL_STOP)
+    wait_until("the report", lambda: has_untold_reader(site))
+    assert site.agent.stop() == 0
+    site.agent.launch().wait_ready()
+    site.agent.process.send(signal.SIGHUP)
+    assert_left_to_expire(site, login)
+
+
+def test_grace_ends_the_user_of_a_program_that_ignores_changes(site):
+    site.start(site.db())
+    _, login = start_reader(site, ["-on-change", "ignore"], UNTIL_STOP)
+    site.agent.process.send(signal.SIGHUP)
+    wait_until("the old user to be dropped", lambda: not works(site, login))
+
+
+@pytest.mark.parametrize("options", [[], ["-on-change", "restart"]], ids=["job", "service"])
+def test_daemon_that_outlives_its_program_is_not_told(site, options):
+    site.start(block(site))
+    process, login = start_reader(site, options, f"({UNTIL_STOP}) &")
+    assert process.popen.wait(60) == 0
+    assert (FOREGROUND in process.log_text()) == bool(options)
+    site.agent.process.send(signal.SIGHUP)
+    assert_left_to_expire(site, login)
+
+
+def test_daemon_of_a_job_with_a_replaced_lease_is_not_told(site):
+    site.start(block(site))
+    job, login = start_reader(site, [], f'while test ! -e "$0.go"; do sleep 0.1; done; ({UNTIL_STOP}) &')
+    site.agent.process.send(signal.SIGHUP)
+    job.wait_for("exec to let the job finish", lambda: "letting" in job.log_text())
+    (site.agent.dir / "login.go").touch()
+    assert job.popen.wait(60) == 0
+    assert_left_to_expire(site, login)
+
+
+@pytest.mark.parametrize("options", [[], ["-on-change", "restart"]], ids=["job", "service"])
+def test_program_that_leaves_nothing_running_keeps_no_user(site, options):
+    site.start(block(site))
+    process, _ = start_reader(site, options, "true & wait")
+    assert (process.popen.wait(60), process.log_text()) == (0, "")
+    sighup(site)
+    assert entry(site)["expiring"] == []
