@@ -7,6 +7,7 @@ import re
 import pytest
 
 from box import run, wait_until
+from manual import blocks_in, section_of
 from sidecar_project import (
     START,
     TRIAL,
@@ -168,6 +169,18 @@ def test_root_finds_the_token_only_in_the_container_of_the_agent(server):
     assert files_with_it("app", "0") == set()
     for user in (None, "0"):
         assert "Permission denied" in server.try_exec("state", "ls", "/state", user=user).stderr
+
+
+def test_upgrade_page_replaces_both_containers_and_keeps_the_state(server):
+    (procedure,) = [block for block in blocks_in(section_of("docs/UPGRADING.md", "Containers")) if block.startswith("docker")]
+    user, logins, old = server.user(), server.servers.logins(), server.inspect("app")["Id"]
+    image = server.select_new_image()
+    file = server.directory / "compose.yaml"
+    file.write_text(file.read_text().replace("--keep-alive 600", "--keep-alive 500"))
+    server.type(procedure)
+    assert server.inspect("agent")["Image"] == image and server.inspect("app")["Id"] != old
+    assert wait_until("the application", lambda: server.post("probe").user) == user
+    assert server.servers.logins() == logins
 
 
 def test_down_erases_the_state(server):

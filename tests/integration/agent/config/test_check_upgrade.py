@@ -292,14 +292,14 @@ def test_procedure_of_the_upgrade_page(site):
 
     def paste(block):
         script = block.replace("-u leasekeeper", "-u root").replace("/etc/leasekeeper/agent.hcl", str(site.agent.config_file))
-        env = {**base_env(), "PATH": f"{bin_dir()}:/usr/sbin:/usr/bin:/sbin:/bin", "LEASEKEEPER_SOCKET": site.agent.socket,
-               "TMPDIR": str(site.top)}
+        script = script.replace("-p /opt", f"-p {site.top}")
+        env = {**base_env(), "PATH": f"{bin_dir()}:/usr/sbin:/usr/bin:/sbin:/bin", "LEASEKEEPER_SOCKET": site.agent.socket}
         return subprocess.run(plain_shell.arguments(script), cwd=site.top, env=env, capture_output=True, text=True, check=False)
 
     site.start(FROM_2, LISTENER + db('grace = "1s"\n mint_burst = 10'))
     _, server = site.execute()
     assert paste(check).stdout.endswith("1 failing.\nstatus 1\n")
-    forgotten = paste(rotate.replace("leasekeeper wait", "leasekeeper wait -timeout 10s"))
+    forgotten = paste(rotate.replace("-timeout 5m", "-timeout 10s"))
     assert forgotten.returncode != 0 and "-on-change restart" in forgotten.stderr
     server.stop()
     site.execute("-on-change", "restart")
