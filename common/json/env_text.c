@@ -2,6 +2,7 @@
 #include "common/json/env_text.h"
 
 #include <ctype.h>
+#include <string.h>
 
 #include "common/mem.h"
 #include "common/secret.h"
@@ -24,11 +25,18 @@ struct secret *env_text_value(struct json_text value)
 
 char *env_text_name(struct json_text key)
 {
+        return env_text_prefixed_name(NULL, key);
+}
+
+char *env_text_prefixed_name(const char *prefix, struct json_text key)
+{
         cleanup_secret struct secret *text = env_text_value(key);
         const char *bytes = secret_len(text) ? secret_bytes(text) : "";
-        char *name = mem_printf("%s%s", isdigit((unsigned char)bytes[0]) || bytes[0] == '\0' ? "_" : "", bytes);
+        const char *filler = isdigit((unsigned char)bytes[0]) || bytes[0] == '\0' ? "_" : "";
+        const char *start = prefix ? prefix : filler;
+        char *name = mem_printf("%s%s", start, bytes);
 
-        for (char *c = name; *c; c++)
+        for (char *c = name + strlen(start); *c; c++)
                 *c = is_letter(*c) ? (char)toupper((unsigned char)*c) : '_';
         return name;
 }

@@ -143,8 +143,7 @@ static int add_want(struct secret *block, const struct exec_want *want, struct j
                 return -EINVAL;
         }
         while (err == 0 && json_text_next(object, &pos, &key, &value)) {
-                cleanup_free char *field = env_text_name(key),
-                                  *name = mem_printf("%s%s", want->prefix ? want->prefix : "", field);
+                cleanup_free char *name = env_text_prefixed_name(want->prefix, key);
 
                 err = add_variable(block, name, value, ret_error);
         }

@@ -106,6 +106,13 @@ def test_value_without_a_lease_is_an_error_until_the_path_is_corrected(site):
     site.wait_for_calm()
 
 
+def test_field_that_begins_with_a_digit_gets_an_underscore_only_without_a_prefix(site):
+    site.write(**{"2fa": "x"})
+    site.start(site.api())
+    shown = site.succeed("exec", "-pristine", "-env-all", "w_=api", "-env-all", "api", "--", "/usr/bin/env")
+    assert sorted(shown.split()) == ["_2FA=x", "w_2FA=x"]
+
+
 def test_prefixes_separate_two_secrets_with_the_same_fields(site):
     site.start(admin(site), site.db())
     shown = site.succeed("exec", "-pristine", "-env-all", "ADMIN_=admin", "-env-all", "DB_=db", "--", "/usr/bin/env")
