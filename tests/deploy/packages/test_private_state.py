@@ -138,3 +138,27 @@ def test_login_survives_upgrades_and_rollbacks(own_box, debs, installer, tmp_pat
     site.reboot()
     box.sh(f"rm -r /etc/systemd/system/leasekeeperd*.d && {remove}")
     assert box.sh("find /run /usr/lib/systemd /usr/local/ -name '*leasekeeper*' ! -path '/run/systemd/*'") == ""
+
+
+@pytest.mark.parametrize("installer", ["deb", "tarball"])
+def test_own_unit_without_a_sandbox_stays_in_the_hosts_mount_namespace(own_box, debs, installer, tmp_path):
+    """Otherwise the host would not see what a command of the agent mounts."""
+    box = own_box.box
+    for release in ("old", "new"):
+        copy_release(box, installer, release, debs, tmp_path)
+    install, _ = COMMANDS[installer]
+    own = "[Service]\nType=oneshot\nExecStart=/bin/sh -c 'readlink /proc/self/ns/mnt >/run/namespace'\n"
+
+    def is_on_host(unit):
+        box.sh(f"systemctl daemon-reload && rm -f /run/namespace && systemctl start {unit}")
+        return box.sh("cat /run/namespace") == box.sh("readlink /proc/1/ns/mnt")
+
+    if installer == "deb":  # Only this installer can wait for a rollback, so it also spares a unit that is written later.
+        box.sh(install.format("new"))
+    units = ["leasekeeperd.service", "leasekeeperd@own.service"]
+    for unit in units:
+        box.put(f"/etc/systemd/system/{unit}", own)
+        assert is_on_host(unit)
+    for release in ("old", "new", "old"):
+        box.sh(install.format(release))
+        assert all(map(is_on_host, units)), release
