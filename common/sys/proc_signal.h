@@ -5,10 +5,9 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* These three are true if /proc does not show the process. */
+/* Both are true if /proc does not show the process, so that the signal is still sent. */
 bool proc_signal_is_handled(pid_t pid, int signo);
 bool proc_signal_is_ignored(pid_t pid, int signo);
-bool proc_signal_is_pending(pid_t pid, int signo);
 bool proc_signal_asks_to_exit(int signo); /* A program needs no handler for such a signal. */
 
 #endif

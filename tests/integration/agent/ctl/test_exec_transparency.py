@@ -162,6 +162,7 @@ def suspension(start):
 EVERYWHERE = [inherited_state, caught_signals, fatal_signals, own_endings, script_without_an_interpreter, standard_input]
 CASES = {"service": EVERYWHERE, "ssh": [*EVERYWHERE, caught_keys, interrupt],
          "shell": [*EVERYWHERE, caught_keys, interrupt, suspension]}
+NEED_THE_TERMINAL = {inherited_state, standard_input, caught_keys, suspension}  # A program under -relay has none.
 
 
 @pytest.fixture
@@ -189,6 +190,8 @@ def test_program_behaves_as_without_exec(site, tmp_path, kind):
     for case in CASES[kind]:
         seen = {}
         for name, prefix in prefixes.items():
+            if name == "relay" and kind != "service" and case in NEED_THE_TERMINAL:
+                continue
             with starter(kind, tmp_path, prefix) as start:
                 seen[name] = case(start)
             assert seen[name] == seen["direct"], f"{case.__name__} differs for a {name}"
@@ -241,23 +244,38 @@ def behind_the_relay(site):
     return lambda: command(site.agent.socket, "exec", *options, "--")
 
 
-@pytest.mark.root
-def test_server_below_runuser_gets_the_terminal(site, tmp_path):
-    """runuser blocks SIGTTIN, and follows its child's suspension with SIGSTOP."""
+@pytest.mark.parametrize("kind", ["ssh", "shell"])
+def test_child_of_a_relayed_server_is_not_suspended_by_the_terminal(site, tmp_path, kind):
+    """The masters of gunicorn, Puma and uvicorn handle SIGTTIN and SIGTTOU, and ffmpeg configures and reads its input."""
+    script = "trap 'echo signal >>record' TTIN TTOU; stty -echo; stty -echo </dev/tty; cat; echo done >>record"
     site.start(site.api())
-    with starter("ssh", tmp_path, behind_the_relay(site)) as start:
-        job = start("/usr/sbin/runuser", "-u", "root", "--", "sh", "-c", 'read -r line; echo "$line" >>record')
-        os.write(job.input, b"word\n")
-        assert (job.wait_for("record", 1), job.end()) == (["word"], ["ended with 0"])
+    with starter(kind, tmp_path, behind_the_relay(site)) as start:
+        job = start("sh", "-c", script)
+        assert (job.wait_for("record", 1), job.end()) == (["done"], ["ended with 0"])
 
 
-def test_interrupt_stops_the_workers_of_a_server_that_has_the_terminal(site, tmp_path):
+def test_keys_reach_a_relayed_server_and_suspend_its_relay(site, tmp_path):
+    site.start(site.api())
+    with starter("shell", tmp_path, behind_the_relay(site)) as start:
+        job = start(PYTHON, "-IS", "-c", RECORDER)
+        for count, key in enumerate((CTRL_C, CTRL_BACKSLASH, CTRL_Z), 1):
+            job.wait_for("record", count)
+            os.write(job.input, key)
+        job.wait_for("record", 4)
+        job.wait_for("statuses", 2)
+        job.parent.send_signal(signal.SIGUSR1)
+        job.wait_for("record", 5)
+        os.kill(job.pid, signal.SIGRTMAX)
+        assert job.end() == [f"suspended by {signal.SIGTSTP}", "ended with 0"]
+        assert [*map(int, job.lines("record")[1:])] == [signal.SIGINT, signal.SIGQUIT, signal.SIGTSTP, signal.SIGCONT]
+
+
+def test_interrupt_stops_the_workers_of_a_relayed_server(site, tmp_path):
     site.start(site.api())
     with starter("ssh", tmp_path, behind_the_relay(site)) as start:
-        job = start("sh", "-c", "sleep 600 & exec cat >>record")
+        job = start("sh", "-c", "sleep 600 & exec tail -f /dev/null")
         worker = job.find("sleep")
-        os.write(job.input, b"word\n")
-        job.wait_for("record", 1)
+        job.find("tail")
         os.write(job.input, CTRL_C)
         assert job.end() == [f"ended with {-signal.SIGINT}"]
     assert (read_proc(worker, "stat"), site.alarm()) == ("", "")
