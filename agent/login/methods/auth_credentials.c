@@ -147,6 +147,8 @@ bool auth_file_outlives_state(const struct config *c, const char *path, bool fol
                 return false;
         if (c->process.has_child && !config_saves_secrets(c))
                 return false;
+        if (!c->state_dir && !c->is_state_dir_default) /* With "none", the user has asked that no credential remain. */
+                return false;
         file = name_to_unlink(path, follow);
         return is_on_writable_tmpfs(file) && !config_state_outlasts(c, file);
 }

@@ -121,9 +121,8 @@ def test_stated_removal_is_obeyed_with_a_warning(agent):
 
 # --- the default removal of a credential ---
 
-@pytest.mark.parametrize("text", [SHARED_TEMPLATE, TEMPLATE + 'state_dir = "none"'], ids=["/dev/shm", "none"])
-def test_secret_id_stays_if_it_would_outlive_the_state(agent, vault, text):
-    agent.configure(text, state_dir=False).edit(KEEP, "").start().stop(signal.SIGKILL)
+def test_secret_id_stays_if_it_would_outlive_the_state(agent, vault):
+    agent.configure(SHARED_TEMPLATE, state_dir=False).edit(KEEP, "").start().stop(signal.SIGKILL)
     assert KEPT in agent.log() and "cannot log in" not in agent.log()
     agent.start()
     assert vault.model.counts["login"] == 2
@@ -141,9 +140,9 @@ def test_password_stays_if_it_would_outlive_the_state(agent, vault):
     ("true", TEMPLATE),
     (HOST, TEMPLATE + 'state_dir = "/dev/shm/state"'),
     ("export KUBERNETES_SERVICE_HOST=none", TEMPLATE + 'state_dir = "/run/state"'),
-    ("export CI=true", TEMPLATE + 'state_dir = "none"'),
-    ("true", EXEC + 'state_dir = "none"'),
-], ids=["same file system", "host", "pod", "CI", "exec"])
+    ("export CI=true", SHARED_TEMPLATE),
+    ("true", TEMPLATE + 'state_dir = "none"'),
+], ids=["same file system", "host", "pod", "CI", "none"])
 def test_secret_id_is_still_removed_elsewhere(agent, more, text):
     contain(agent, more).configure(text, state_dir=False).edit(KEEP, "").start()
     assert not agent.read("secret-id") and KEPT not in agent.log()
