@@ -163,9 +163,9 @@ def test_daemon_of_a_job_with_a_replaced_lease_is_not_told(site):
 
 
 @pytest.mark.parametrize("options", [[], ["-on-change", "restart"]], ids=["job", "service"])
-def test_program_that_leaves_nothing_running_keeps_no_user(site, options):
+def test_helper_that_exits_after_its_program_keeps_no_user(site, options):
     site.start(block(site))
-    process, _ = start_reader(site, options, "true & wait")
+    process, _ = start_reader(site, options, 'mkfifo "$0.pipe"; cat "$0.pipe" | gzip >/dev/null & exec 3>"$0.pipe"')
     assert (process.popen.wait(60), process.log_text()) == (0, "")
     sighup(site)
     assert entry(site)["expiring"] == []
