@@ -13,7 +13,6 @@ struct approle {
         char *role_id_file_path, *secret_id_file_path;
         char *secret_id_response_wrapping_path; /* NULL: the secret-id file holds the secret-id itself */
         enum auth_removal removal;
-        const struct config *config; /* Borrowed. The default of the removal depends on where it saves the state. */
         bool verify_secret_id;
 };
 
@@ -102,24 +101,11 @@ static int build_login(const struct config_auth *config, const struct auth_crede
         return 0;
 }
 
-static void note_config(struct config_reader *r, struct config_vault *vault, const struct config_auth *a)
-{
-        (void)vault;
-        ((struct approle *)a->settings)->config = r->config;
-}
-
-static bool outlives_state(const struct approle *own)
-{
-        return auth_file_outlives_state(own->config, own->secret_id_file_path, false, removal_of(own));
-}
-
 static const char *removed_file(const void *approle)
 {
         const struct approle *own = approle;
         const char *path = own->secret_id_file_path;
 
-        if (outlives_state(own))
-                return NULL;
         return path && auth_file_is_to_be_removed(path, false, removal_of(own)) ? path : NULL;
 }
 
@@ -130,8 +116,6 @@ static void remove_file(const struct config_auth *config, struct auth_credential
 
         if (removed_file(own))
                 auth_file_remove(own->secret_id_file_path, false, key, c);
-        else if (outlives_state(own))
-                auth_file_log_kept(own->secret_id_file_path, REMOVAL_KEY);
 }
 
 static const char *wrapped_by(const struct config_auth *config, const char **ret_file)
@@ -167,8 +151,7 @@ const struct auth_method auth_approle = {
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct approle),
                    .check = check,
-                   .removed_file = removed_file,
-                   .complete = note_config},
+                   .removed_file = removed_file},
         .has_lockout = true,
         .subject = subject,
         .read_subject = read_subject,

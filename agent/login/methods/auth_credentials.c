@@ -10,7 +10,6 @@
 
 #include "agent/config/config_flags.h"
 #include "agent/config/config_read.h"
-#include "agent/config/config_state_dir.h"
 #include "agent/config/credential.h"
 #include "common/fs/fs.h"
 #include "common/log.h"
@@ -136,29 +135,6 @@ bool auth_file_is_to_be_removed(const char *path, bool follow, enum auth_removal
         if (removal != REMOVAL_UNSET)
                 return removal == REMOVAL_ALWAYS;
         return config_flags()->compat || is_on_writable_tmpfs(file);
-}
-
-/* If no login is saved, the removal is what keeps the credential from an exec program, or from the next job of a CI runner. */
-bool auth_file_outlives_state(const struct config *c, const char *path, bool follow, enum auth_removal removal)
-{
-        cleanup_free char *file = NULL;
-
-        if (!c || !path || removal != REMOVAL_UNSET || c->compat || config_is_in_ci())
-                return false;
-        if (c->process.has_child && !config_saves_secrets(c))
-                return false;
-        if (!c->state_dir && !c->is_state_dir_default) /* With "none", the user has asked that no credential remain. */
-                return false;
-        file = name_to_unlink(path, follow);
-        return is_on_writable_tmpfs(file) && !config_state_outlasts(c, file);
-}
-
-void auth_file_log_kept(const char *path, const char *key)
-{
-        if (access(path, F_OK) == 0)
-                log_info("%s: kept after reading, because the next start may find no saved login; if a new file comes "
-                         "before each start, set %s = true",
-                         path, key);
 }
 
 void auth_check_removal(struct config_reader *r, const struct hcl_node *at, const char *path, const char *key,

@@ -7,7 +7,6 @@
 
 #include "agent/config/credential.h"
 
-struct config;
 struct config_reader;
 struct hcl_node;
 struct json_t;
@@ -38,9 +37,6 @@ enum auth_removal {
 void auth_read_removal(struct config_reader *r, const struct hcl_node *value, void *field); /* field: an enum auth_removal */
 /* Is the file to be removed after a login? follow is as for auth_file_remove(). The file need not exist. */
 bool auth_file_is_to_be_removed(const char *path, bool follow, enum auth_removal removal);
-/* Does a file that would be removed by default stay, because the next start may need it? c may be NULL. */
-bool auth_file_outlives_state(const struct config *c, const char *path, bool follow, enum auth_removal removal);
-void auth_file_log_kept(const char *path, const char *key); /* Explains that case after a login. key would remove the file. */
 /* Under -check, warns if the file is missing, as a site that relies on its removal has it, but a new one would stay. */
 void auth_check_removal(struct config_reader *r, const struct hcl_node *at, const char *path, const char *key,
                         enum auth_removal removal);

@@ -7,7 +7,6 @@
 struct userpass {
         char *username, *password_file_path;
         enum auth_removal removal;
-        const struct config *config; /* Borrowed. The default of the removal depends on where it saves the state. */
         bool remove_password_follows_symlinks;
         uint64_t read_period_usec;
 };
@@ -56,25 +55,11 @@ static bool reads_anew(const struct config_auth *config)
         return own->removal == REMOVAL_NEVER;
 }
 
-static void note_config(struct config_reader *r, struct config_vault *vault, const struct config_auth *a)
-{
-        (void)vault;
-        ((struct userpass *)a->settings)->config = r->config;
-}
-
-static bool outlives_state(const struct userpass *own)
-{
-        return auth_file_outlives_state(own->config, own->password_file_path, own->remove_password_follows_symlinks,
-                                        own->removal);
-}
-
 static const char *removed_file(const void *userpass)
 {
         const struct userpass *own = userpass;
         const char *path = own->password_file_path;
 
-        if (outlives_state(own))
-                return NULL;
         return path && auth_file_is_to_be_removed(path, own->remove_password_follows_symlinks, own->removal) ? path
                                                                                                              : NULL;
 }
@@ -85,8 +70,6 @@ static void logged_in(const struct config_auth *config, struct auth_credentials 
 
         if (removed_file(own))
                 auth_file_remove(own->password_file_path, own->remove_password_follows_symlinks, REMOVAL_KEY, c);
-        else if (outlives_state(own))
-                auth_file_log_kept(own->password_file_path, REMOVAL_KEY);
 }
 
 static const char *configured_role(const struct config_auth *config)
@@ -105,8 +88,7 @@ const struct auth_method auth_userpass = {
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct userpass),
                    .check = check,
-                   .removed_file = removed_file,
-                   .complete = note_config},
+                   .removed_file = removed_file},
         .has_lockout = true,
         .role = configured_role,
         .role_meta_key = "username",
@@ -124,8 +106,7 @@ const struct auth_method auth_ldap = {
                    .settings_len = array_len(settings),
                    .settings_size = sizeof(struct userpass),
                    .check = check,
-                   .removed_file = removed_file,
-                   .complete = note_config},
+                   .removed_file = removed_file},
         .has_lockout = true,
         .renewal_binds = true,
         .role = configured_role,

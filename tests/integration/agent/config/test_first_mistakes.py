@@ -160,8 +160,7 @@ class Installation:
         """Return the warnings of a check that must pass."""
         if subprocess.run(["unshare", "--mount", "true"], check=False).returncode:
             pytest.skip("needs a mount namespace (CAP_SYS_ADMIN)")
-        # This is a host, even if the test runs in a container.
-        mounts = 'mount -n --bind etc /etc; mount -n --bind run /run; mkdir -p /run/openrc; exec "$@"'
+        mounts = 'mount -n --bind etc /etc; mount -n --bind run /run; exec "$@"'
         done = subprocess.run(["unshare", "--mount", "sh", "-ec", mounts, "sh", self.agent.program, flag, "-config",
                                f"{self.directory}/agent.hcl"], cwd=self.agent.dir, env={**base_env(), **env},
                               capture_output=True, text=True, check=False, timeout=60)
