@@ -48,11 +48,6 @@ static bool is_in_volume(const char *path, const struct stat *volume)
         return false;
 }
 
-bool config_is_for_application(const struct config *c, const struct config_claim *claim)
-{
-        return claim->kind != CLAIM_INPUT && claim->path != c->process.pid_file && claim->path != c->process.log_file;
-}
-
 /* Return: borrowed: a socket or an output in the volume; NULL if there is none. */
 static const char *find_shared_path(const struct config_reader *r, const struct stat *volume)
 {
