@@ -50,7 +50,8 @@ EXPECTED: dict[str, Failure] = {
     "test_exec_jobs.py::test_secret_without_a_lease_stops_the_job_and_alarms":
         Failure("TimeoutExpired", "A changed KV value no longer stops such a program"),
     "test_file_acls.py::test_group_that_cannot_be_kept_passes_on_no_access[unprivileged]": Failure("{PosixPath(", READERS_ACL),
-    **{f"test_installer_restart.py::{name}": Failure("non-zero exit status 1", "An installer fails if it holds") for name in HELD_BACK},
+    **{f"test_installer_restart.py::{name}": Failure("non-zero exit status 1", "An installer fails if it holds")
+       for name in HELD_BACK},
     "test_process_life.py::test_stray_signals_end_neither_the_agent_nor_its_runner": Failure("assert -15 == 0", AGENT_STATUS),
     "test_proxy.py::test_readers_share_a_lease_until_the_last_one_revokes_it":
         Failure("403 == 204", "refuses the revocation of a valid lease"),
