@@ -17,8 +17,8 @@ micromamba create --quiet --yes --no-pyc --root-prefix "$PWD/build/conda" --pref
         python=3.11 pip >/dev/null || { echo "$0: micromamba could not install Python 3.11" >&2; exit 1; }
 # uWSGI links the static library by its path, but conda-forge's Python has only the shared one.
 ln -s "$prefix/lib/libpython3.11.so" "$("$prefix/bin/python" -c 'import sysconfig; print(sysconfig.get_config_var("LIBPL"))')/libpython3.11.a"
-# uWSGI and MariaDB's connector are compiled for this prefix, so pip must not reuse them from its cache.
-CC=gcc CFLAGS=-O0 LDFLAGS="-L$prefix/lib -Wl,-rpath,$prefix/lib" UWSGI_PROFILE=pyonly \
+# uWSGI and MariaDB's connector are compiled for this prefix, so pip must not reuse them from its cache. This uWSGI is not valid C23.
+CC=gcc CFLAGS="-O0 -std=gnu17" LDFLAGS="-L$prefix/lib -Wl,-rpath,$prefix/lib" UWSGI_PROFILE=pyonly \
         UWSGI_PROFILE_OVERRIDE="xml=false;yaml=false;json=false;ssl=false;pcre=false;routing=false" \
         "$prefix/bin/python" -m pip install --quiet --disable-pip-version-check --no-input --no-deps --no-cache-dir uwsgi==2.0.26 \
         sqlalchemy==1.4.54 greenlet==3.5.6 pymysql==1.2.4 mariadb==1.1.15 packaging==26.4 \
