@@ -153,7 +153,8 @@ def test_the_unit_recovers_from_failed_starts_and_from_a_crash(server):
     assert wait_until("the server", server.request) == server.user()
 
     restarts = box.restarts("myapp")
-    box.sh(f"kill -KILL $(pgrep -P {box.pid('myapp')})")
+    reaper = box.sh(f"pgrep -x lk-reaper -P {box.pid('myapp')}").strip()
+    box.sh(f"kill -KILL $(pgrep -P {reaper})")
     wait_until("a restart", lambda: box.restarts("myapp") > restarts)
     assert wait_until("the server", server.request) == server.user()
     assert server.deployment.stand.users() == users
