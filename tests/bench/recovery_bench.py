@@ -36,9 +36,6 @@ class WithRelay(recipes.Gunicorn):
 class AsWorker(restart_bench.WithoutListen):
     """exec sees none of its requests, as with a queue worker."""
 
-    def command(self) -> str:
-        return super().command().replace("leasekeeper exec", "leasekeeper exec -on-change restart")
-
     def start_proxy(self) -> int:
         return int(self.port)
 

@@ -39,7 +39,7 @@ ROTATIONS = 10
 
 class WithoutListen(recipes.GunicornWithListen):
     def command(self) -> str:
-        return re.sub(r"-listen \S+", "", super().command()).rstrip() + " --bind 127.0.0.1:8000"
+        return re.sub(r"-listen \S+", "-on-change restart", super().command()).rstrip() + " --bind 127.0.0.1:8000"
 
 
 class UnderReference(WithoutListen):
