@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import signal
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -37,13 +38,16 @@ def site(stand):
     agent = stand.make_agent()
     agent.prefix = [word for word in agent.prefix if word != "--no-new-privs"]
     home = Path(agent.scratch.folder(f"{agent.name}-stranger", STRANGER, 0o750, gid=agent.uid))
-    launcher = shutil.copy("/usr/bin/env", home / "launch")
-    os.chown(launcher, STRANGER, agent.uid)
-    os.chmod(launcher, 0o4750)
     (home / "hang").touch()
     (home / "runs").touch()
     os.chown(home / "runs", STRANGER, agent.uid)
-    yield agent, home, [str(launcher), "/usr/bin/python3", "-Ic", PROGRAM, str(home)]
+    # Most hosts mount /dev/shm and /run with nosuid.
+    with tempfile.TemporaryDirectory(prefix="leasekeeper-test.", dir="/var/tmp") as directory:
+        launcher = shutil.copy("/usr/bin/env", directory)
+        for path, mode in ((launcher, 0o4750), (directory, 0o750)):
+            os.chown(path, STRANGER, agent.uid)
+            os.chmod(path, mode)
+        yield agent, home, [launcher, "/usr/bin/python3", "-Ic", PROGRAM, str(home)]
     (home / "hang").unlink(missing_ok=True)
 
 
