@@ -520,6 +520,115 @@ static void status_does_not_end_an_old_lease_with_the_renewed_token(void **state
         (void)state;
 }
 
+static void status_does_not_end_an_old_lease_with_a_token_in_doubt(void **)
+{
+        cleanup_json json_t *status = NULL;
+        const json_t *secret, *item;
+        uint64_t usec;
+
+        world.token_s = 300;
+        configure(POLLED IDLE);
+        world.refuses_tokens = world.refuses_logins = true;
+        restart_with(IDLE);
+        world_run_for(10);
+        status = whole_status();
+        secret = json_array_get(json_object_get(status, "leaving_secrets"), 0);
+        item = json_array_get(json_object_get(secret, "expiring"), 0);
+        assert_int_equal(clock_parse_rfc3339(json_str(item, "expires_at"), &usec), 0);
+        assert_in_range((usec - clock_realtime_usec()) / USEC_PER_SEC, LEASE_S - 30, LEASE_S);
+        world.refuses_tokens = world.refuses_logins = false;
+        world_run_for(400);
+        assert_true(first_lease_lives());
+}
+
+/* --- a secret that returns to the configuration --- */
+
+static void rename_and_return(void (*apply)(const char *text))
+{
+        configure(BLOCK(ALLOW("1001")) IDLE);
+        get(NULL);
+        configure(NAMED("new", DB, ALLOW("1001")) IDLE);
+        world_run_for(5);
+        apply(BLOCK(ALLOW("1001")) IDLE);
+        assert_first_lease_expires();
+}
+
+static void block_that_returns_by_a_reload_keeps_the_lease_of_get(void **)
+{
+        rename_and_return(configure);
+}
+
+static void block_that_returns_across_a_restart_keeps_the_lease_of_get(void **)
+{
+        rename_and_return(restart_with);
+}
+
+static void next_lease_of_a_returned_block_has_no_untold_reader(void **)
+{
+        configure(BLOCK(OUT) IDLE);
+        restart_with(IDLE);
+        restart_with(BLOCK(OUT ON_CHANGE("a")) IDLE);
+        assert_int_equal(world.leases, 2);
+        apply_by_sighup(BLOCK(OUT ON_CHANGE("a")) IDLE);
+        world_run_for(60);
+        assert_true(world.lease[1].revoked_s > 0);
+}
+
+/* --- evidence that must outlast a later event --- */
+
+static void rotate_ends_the_old_leases_of_a_block_that_is_renamed_before_its_new_version(void **)
+{
+        start_and_sighup(BLOCK(OUT));
+        world_at(DB)->back_s = 20;
+        assert_int_equal(world_rotate("db"), 202);
+        world_run_for(1);
+        world_at(DB)->back_s = 0;
+        restart_with(NAMED("new", DB, OUT));
+        world_run_for(60);
+        assert_true(world.lease[0].revoked_s > 0 && world.lease[1].revoked_s > 0);
+}
+
+static void consumer_stays_told_when_the_later_version_that_it_denied_is_revoked(void **)
+{
+        struct store_secret *s;
+
+        apply_by_sighup(BLOCK(ALLOW("1001")) IDLE);
+        get("denying");
+        sighup();
+        get("denying");
+        s = store_find(world_store(), "db");
+        world.lease[1].revoked_s = world.now_s;
+        (void)store_reject(world_store(), s, UID, "denying", store_current(s)->number, STORE_DENIED);
+        world_run_for(100);
+        assert_true(world.lease[0].revoked_s > 0);
+}
+
+static void on_relogin(struct api_relogin *, int status, const char *, uint64_t)
+{
+        assert_int_equal(status, 200);
+}
+
+static void start_does_not_renew_a_token_for_an_expired_lease(void **)
+{
+        struct api_relogin request = {.done = on_relogin};
+        const struct api_control *control;
+        double end_s;
+        void *arg;
+
+        configure(POLLED IDLE);
+        configure(IDLE);
+        control = world_control(&arg);
+        control->relogin(&request, arg);
+        world_run_for(1);
+        end_s = world.token[0].end_s;
+        world_run_for(LEASE_S - 60);
+        world_kill();
+        world_run_for(120);
+        world_start();
+        world_run_for(5);
+        assert_true(world.token[0].revoked && world.token[0].end_s <= end_s);
+}
+
 #define world_test(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -561,6 +670,13 @@ int main(void)
                 world_test(removing_the_renamed_block_ends_both_leases),
                 world_test(template_keeps_the_lease_of_a_removed_block_until_it_has_another),
                 world_test(status_does_not_end_an_old_lease_with_the_renewed_token),
+                world_test(status_does_not_end_an_old_lease_with_a_token_in_doubt),
+                world_test(block_that_returns_by_a_reload_keeps_the_lease_of_get),
+                world_test(block_that_returns_across_a_restart_keeps_the_lease_of_get),
+                world_test(next_lease_of_a_returned_block_has_no_untold_reader),
+                world_test(rotate_ends_the_old_leases_of_a_block_that_is_renamed_before_its_new_version),
+                world_test(consumer_stays_told_when_the_later_version_that_it_denied_is_revoked),
+                world_test(start_does_not_renew_a_token_for_an_expired_lease),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);
