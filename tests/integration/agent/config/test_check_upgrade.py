@@ -39,8 +39,9 @@ def template(path, text, keys=""):
 class Site:
     """An agent that reports an earlier version, and the check of this checkout on the same configuration."""
 
-    def __init__(self, scratch, vault):
+    def __init__(self, scratch, vault, bin_path):
         self.scratch, self.vault, self.programs, self.agent = scratch, vault, [], None
+        self.bin_path = bin_path  # A container's /dev/shm has no room for a program in each worker.
         self.top = Path(scratch.folder(f"open-{uuid.uuid4().hex[:8]}", os.geteuid(), 0o755))
         vault.model.kv["kv/app"] = {"p": "value"}
 
@@ -48,7 +49,7 @@ class Site:
         """Building a release takes minutes, and the check only asks for its version, so a copy of this build gets another."""
         own = subprocess.check_output([PROGRAM, "--version"]).split()[-1]
         assert len(own) == len(version)
-        copy = self.top / f"leasekeeperd-{version}"
+        copy = self.bin_path / f"leasekeeperd-{version}"
         # A symbol version such as OPENSSL_3.0.0 must stay.
         copy.write_bytes(re.sub(re.escape(own) + rb"\0(?<!_.{%d})" % (len(own) + 1), version.encode() + b"\0", PROGRAM.read_bytes()))
         copy.chmod(0o755)
@@ -80,10 +81,10 @@ class Site:
 
 
 @pytest.fixture
-def site(scratch):
+def site(scratch, tmp_path):
     before = os.umask(0o022)
     with FakeVault(tls=False) as vault:
-        made = Site(scratch, vault)
+        made = Site(scratch, vault, tmp_path)
         yield made
         for program in made.programs:
             program.stop()
