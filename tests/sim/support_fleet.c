@@ -251,15 +251,17 @@ static bool tend_secret(struct fleet *f, struct fleet_ward *w, uint64_t *at_usec
                                             [LIFE_LOOK_UP] = FLEET_LOOK_UP,
                                             [LIFE_REVOKE] = FLEET_REVOKE};
         struct life_action action;
+        struct instant now;
         bool is_serial;
 
         follow_certificate(f, &w->life, at_usec);
-        action = life_next(&w->life, fleet_instant(f));
+        now = fleet_instant(f);
+        action = life_next(&w->life, now);
         is_serial = action.step == LIFE_LOOK_UP && w->life.kind == KIND_CERTIFICATE;
         switch (action.step) {
         case LIFE_WAIT: *at_usec = usec_min(*at_usec, action.at_usec); return false;
         case LIFE_LOSE:
-                life_lost(&w->life, action.why);
+                life_lost(&w->life, now, action.why);
                 w->lost_usec = f->now_usec;
                 f->lost++;
                 return true;

@@ -295,13 +295,15 @@ static bool auth_step(struct sim *s, double *ret_at_s)
 static bool step(struct sim *s, double *ret_at_s)
 {
         struct life_action a;
+        struct instant now;
         double at;
 
         tend_tokens(s);
         if (auth_step(s, &at))
                 return true;
         set_away(s, 0);
-        a = life_next(&s->life, sim_instant(s));
+        now = sim_instant(s);
+        a = life_next(&s->life, now);
         switch (a.step) {
         case LIFE_WAIT:
                 *ret_at_s = a.at_usec == USEC_NEVER ? NEVER_S : (double)a.at_usec / 1e6 + 1e-6;
@@ -310,7 +312,7 @@ static bool step(struct sim *s, double *ret_at_s)
                 sim_check(s, *ret_at_s > s->now_s);
                 return false;
         case LIFE_LOSE:
-                life_lost(&s->life, a.why);
+                life_lost(&s->life, now, a.why);
                 s->served = 0;
                 break;
         case LIFE_DROP: life_dropped(&s->life, a.number); break;

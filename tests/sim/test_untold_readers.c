@@ -588,19 +588,63 @@ static void rotate_ends_the_old_leases_of_a_block_that_is_renamed_before_its_new
         assert_true(world.lease[0].revoked_s > 0 && world.lease[1].revoked_s > 0);
 }
 
-static void consumer_stays_told_when_the_later_version_that_it_denied_is_revoked(void **)
+static void expect_request_to_outlast_the_current_lease(bool is_signal)
 {
-        struct store_secret *s;
-
-        apply_by_sighup(BLOCK(ALLOW("1001")) IDLE);
-        get("denying");
-        sighup();
-        get("denying");
-        s = store_find(world_store(), "db");
+        start_and_sighup("secret \"db\" {\n path = \"" DB "\"\n mint_burst = 3\n" OUT "}\n");
         world.lease[1].revoked_s = world.now_s;
-        (void)store_reject(world_store(), s, UID, "denying", store_current(s)->number, STORE_DENIED);
+        if (is_signal)
+                world_signal(SIGUSR1);
+        else
+                assert_int_equal(world_rotate("db"), 429);
+        world_run_for(400);
+        assert_only_the_last_lease_remains();
+}
+
+static void delayed_rotate_ends_the_old_leases_although_the_current_one_was_revoked(void **)
+{
+        expect_request_to_outlast_the_current_lease(false);
+}
+
+static void delayed_sigusr1_ends_the_old_leases_although_the_current_one_was_revoked(void **)
+{
+        expect_request_to_outlast_the_current_lease(true);
+}
+
+static void get_and_deny(const char *consumer)
+{
+        struct store_secret *s = store_find(world_store(), "db");
+
+        get(consumer);
+        (void)store_reject(world_store(), s, UID, consumer, store_current(s)->number, STORE_DENIED);
+}
+
+/* The consumer fetches a second version, which has been revoked in Vault. */
+static void deny_second_version(const char *consumer)
+{
+        sighup();
+        world.lease[1].revoked_s = world.now_s;
+        get_and_deny(consumer);
         world_run_for(100);
+}
+
+static void consumer_that_denied_both_versions_is_no_reader_of_the_first(void **)
+{
+        apply_by_sighup(BLOCK(ALLOW("1001")) IDLE);
+        get("working");
+        assert_int_equal(store_ack(world_store(), store_find(world_store(), "db"), UID, "working",
+                                   store_current(store_find(world_store(), "db"))->number),
+                         0);
+        get_and_deny("denying");
+        deny_second_version("denying");
         assert_true(world.lease[0].revoked_s > 0);
+}
+
+static void consumer_that_denied_only_the_second_version_keeps_the_first(void **)
+{
+        apply_by_sighup(BLOCK(ALLOW("1001")) IDLE);
+        get("app");
+        deny_second_version("app");
+        assert_first_lease_expires();
 }
 
 static void on_relogin(struct api_relogin *, int status, const char *, uint64_t)
@@ -675,7 +719,10 @@ int main(void)
                 world_test(block_that_returns_across_a_restart_keeps_the_lease_of_get),
                 world_test(next_lease_of_a_returned_block_has_no_untold_reader),
                 world_test(rotate_ends_the_old_leases_of_a_block_that_is_renamed_before_its_new_version),
-                world_test(consumer_stays_told_when_the_later_version_that_it_denied_is_revoked),
+                world_test(delayed_rotate_ends_the_old_leases_although_the_current_one_was_revoked),
+                world_test(delayed_sigusr1_ends_the_old_leases_although_the_current_one_was_revoked),
+                world_test(consumer_that_denied_both_versions_is_no_reader_of_the_first),
+                world_test(consumer_that_denied_only_the_second_version_keeps_the_first),
                 world_test(start_does_not_renew_a_token_for_an_expired_lease),
         };
 
