@@ -610,6 +610,75 @@ static void delayed_sigusr1_ends_the_old_leases_although_the_current_one_was_rev
         expect_request_to_outlast_the_current_lease(true);
 }
 
+/* The first lease outlives the second, which expires at 850 s. The request comes while Vault is down. */
+static void rotate_during_an_outage(double rotate_s)
+{
+        apply_by_sighup(BLOCK(OUT));
+        world_run_to(250);
+        sighup();
+        world_run_to(450);
+        world.away = true;
+        world_run_to(rotate_s);
+        assert_in_set(world_rotate("db"), ((uintmax_t[]){202, 429}), 2);
+        world_run_to(900);
+        world.away = false;
+}
+
+static void assert_grace_period_follows_the_third_lease(void)
+{
+        world_run_for(100);
+        assert_int_equal(world.leases, 3);
+        assert_true(world.lease[0].revoked_s > 0);
+        assert_in_range(world.lease[0].revoked_s - world.lease[2].issued_s + 1, 30, 32);
+}
+
+static void grace_period_of_rotate_begins_with_the_new_version_if_the_current_one_expires_first(void **)
+{
+        rotate_during_an_outage(750);
+        assert_grace_period_follows_the_third_lease();
+}
+
+static void grace_period_of_rotate_begins_with_the_new_version_if_the_current_one_has_expired(void **)
+{
+        rotate_during_an_outage(855);
+        assert_grace_period_follows_the_third_lease();
+}
+
+static void grace_period_of_rotate_begins_with_the_new_version_if_its_request_finds_vault_down(void **)
+{
+        rotate_during_an_outage(450);
+        assert_grace_period_follows_the_third_lease();
+}
+
+static void grace_period_of_rotate_covers_failures_just_after_an_outage(void **)
+{
+        rotate_during_an_outage(750);
+        world_at(DB)->status = 500;
+        world_run_for(15);
+        world_at(DB)->status = 0;
+        assert_grace_period_follows_the_third_lease();
+}
+
+static void rotate_ends_the_old_leases_if_no_version_follows_an_outage(void **)
+{
+        rotate_during_an_outage(750);
+        world_at(DB)->status = 500;
+        world_run_for(60);
+        assert_int_equal(world.leases, 2);
+        assert_true(world.lease[0].revoked_s > 0);
+}
+
+static void repeated_outages_do_not_postpone_rotate_for_ever(void **)
+{
+        rotate_during_an_outage(750);
+        world_at(DB)->status = 500;
+        for (unsigned i = 0; i < 6; i++) {
+                world_run_for(25);
+                world.away = !world.away;
+        }
+        assert_true(world.lease[0].revoked_s > 0);
+}
+
 static void get_and_deny(const char *consumer)
 {
         struct store_secret *s = store_find(world_store(), "db");
@@ -721,6 +790,12 @@ int main(void)
                 world_test(rotate_ends_the_old_leases_of_a_block_that_is_renamed_before_its_new_version),
                 world_test(delayed_rotate_ends_the_old_leases_although_the_current_one_was_revoked),
                 world_test(delayed_sigusr1_ends_the_old_leases_although_the_current_one_was_revoked),
+                world_test(grace_period_of_rotate_begins_with_the_new_version_if_the_current_one_expires_first),
+                world_test(grace_period_of_rotate_begins_with_the_new_version_if_the_current_one_has_expired),
+                world_test(grace_period_of_rotate_begins_with_the_new_version_if_its_request_finds_vault_down),
+                world_test(grace_period_of_rotate_covers_failures_just_after_an_outage),
+                world_test(rotate_ends_the_old_leases_if_no_version_follows_an_outage),
+                world_test(repeated_outages_do_not_postpone_rotate_for_ever),
                 world_test(consumer_that_denied_both_versions_is_no_reader_of_the_first),
                 world_test(consumer_that_denied_only_the_second_version_keeps_the_first),
                 world_test(start_does_not_renew_a_token_for_an_expired_lease),
