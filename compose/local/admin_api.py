@@ -46,7 +46,9 @@ class AdminApi(provision.Vault):
             response = provision.Vault.raw(call, method, *args, **kwargs)
         except BaseException as error:
             call._kept.close()
-            if is_reused and method == "GET" and isinstance(error, ConnectionError):
+            # The kernel resets a connection that is closed with unread data, so the server cannot have acted on that request.
+            was_unread = type(error) in (ConnectionResetError, BrokenPipeError)
+            if is_reused and (was_unread or (method == "GET" and isinstance(error, ConnectionError))):
                 return self.raw(method, *args, **kwargs)  # A server may close a kept connection at any time.
             raise
         self._idle.append(call._kept)
