@@ -6,6 +6,7 @@ import pytest
 import releases
 from box import INSTALL, TOP, Unchanged, derive_image, once, provision, run
 from instance import Instance
+from static_build import build_static, tarball_and_rpm
 
 SECRET_ID = "/run/delivered/secret-id"
 SOURCES = ["Makefile", "README.md", "agent", "app", "common", "compose", "docs", "systemd", "tests/tests.mk"]
@@ -23,11 +24,6 @@ COMMANDS = {
 }
 
 
-def build_static(tree, *variables):
-    run("make", "-C", str(tree), "-j2", "rpm", "ARCH=amd64", *variables)
-    return [str(next(Path(tree, "build/static/amd64").glob(pattern))) for pattern in ("*.tar.gz", "*.rpm")]
-
-
 def previous_tree():
     """The previous release shares this checkout's static libraries. Its RPM must have another version than this one."""
     tree = Path(TOP, "build/deploy/previous-static")
@@ -39,7 +35,7 @@ def previous_tree():
 
 
 def static_products(release):
-    products = once("static-new", lambda: build_static(TOP))
+    products = tarball_and_rpm()
     if release == "new":
         return products
     variables = ["-o", "build/static/libraries/amd64/versions", f"VERSION={releases.PREVIOUS}~old"]

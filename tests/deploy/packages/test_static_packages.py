@@ -1,13 +1,11 @@
 """The tarball and the RPM of the static build under systemd, from installation to removal."""
 
-from pathlib import Path
-
 import pytest
 
-from box import INSTALL, TOP, Unchanged, run, wait_until
+from box import INSTALL, Unchanged, wait_until
 from instance import Instance
+from static_build import tarball_and_rpm
 
-STATIC = Path(TOP, "build/static/amd64")
 # rpm cannot see that dpkg has installed systemd.
 RPM = "rpm -U --nodeps /var/tmp/agent.rpm"
 ELSEWHERE = "PREFIX=/opt/leasekeeper UNIT_DIR=/etc/systemd/system /var/tmp/install.sh"
@@ -18,18 +16,13 @@ WAYS = {
 }
 
 
-@pytest.fixture(scope="module")
-def products():
-    run("make", "-C", TOP, "-j2", "rpm", "ARCH=amd64")
-    return [next(STATIC.glob(pattern)) for pattern in ("*.tar.gz", "*.rpm")]
-
-
 @pytest.mark.parametrize("way", WAYS)
-def test_static_agent_is_installed_upgraded_and_removed(products, own_box, way):
+def test_static_agent_is_installed_upgraded_and_removed(own_box, way):
+    tarball, rpm = tarball_and_rpm()
     box = own_box.box
     prefix, install, upgrade, remove = WAYS[way]
-    box.copy_in(products[0], "/var/tmp/agent.tar.gz")
-    box.copy_in(products[1], "/var/tmp/agent.rpm")
+    box.copy_in(tarball, "/var/tmp/agent.tar.gz")
+    box.copy_in(rpm, "/var/tmp/agent.rpm")
     box.sh(f"apt-get update -qq && {INSTALL} rpm" if way == "rpm" else "cd /var/tmp && tar -xzf agent.tar.gz --strip-components=1")
     box.sh(f"ln -s {prefix}/bin/leasekeeper /usr/local/sbin/")  # /opt is not in PATH.
     if way == "tarball":
