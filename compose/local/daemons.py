@@ -430,7 +430,7 @@ def notes_agent(scratch: Scratch, bao: Any, names: provision.Names, name: str = 
 def base_env():
     """No secret and nothing of our own environment goes to the daemons, but what sanitizers and make coverage need."""
     env = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8"}
-    for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS", "LSAN_OPTIONS", "TSAN_OPTIONS", "LLVM_PROFILE_FILE"):
+    for name in ("ASAN_OPTIONS", "UBSAN_OPTIONS", "LSAN_OPTIONS", "TSAN_OPTIONS", "LD_BIND_NOW", "LLVM_PROFILE_FILE"):
         if name in os.environ:
             env[name] = os.environ[name]
     return env
