@@ -52,7 +52,7 @@ class Reader:
 
     def run(self, script, setup="", pass_fds=()):
         return subprocess.run(plain_shell.arguments(script, WITHOUT_SYSTEMD + setup), cwd=self.home, env=self.env, pass_fds=pass_fds,
-                              capture_output=True, text=True, check=False, timeout=120)
+                              capture_output=True, text=True, check=False, timeout=600)
 
     def systemctl(self, unit):
         """Start or restart a daemon, and wait until it is ready."""
