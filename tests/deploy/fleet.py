@@ -52,7 +52,7 @@ Restart=on-failure
 RestartSec=2
 KillMode=mixed
 Environment=PORT={port}
-ExecStart=leasekeeper exec -env DB_USER=db.username -env DB_PASSWORD=db.password -env DB_PORT=dbinfo.port \\
+ExecStart=leasekeeper exec -on-change restart -env DB_USER=db.username -env DB_PASSWORD=db.password -env DB_PORT=dbinfo.port \\
   -env DB_NAME=dbinfo.database -- python3 /srv/app.py
 """
 
