@@ -3,6 +3,7 @@
 import contextlib
 import copy
 import http.client
+import re
 import select
 from collections.abc import Iterator
 from typing import Any, Self
@@ -25,6 +26,19 @@ class AdminApi(provision.Vault):
     @contextlib.contextmanager
     def one_connection(self) -> Iterator[Self]:
         yield self
+
+    def write(self, path: str, body: Any = None, headers: dict[str, str] | None = None) -> Any:
+        response = super().write(path, body, headers)
+        if re.fullmatch(r".*auth/.+/role/[^/]+/secret-id", path) and self._has_lost_accessor(path, response):
+            return self.write(path, body, headers)
+        return response
+
+    def _has_lost_accessor(self, path: str, response: Any) -> bool:
+        """Vault tidies each AppRole mount once a minute, which can invalidate a secret ID that is being created."""
+        wrapping = response.get("wrap_info")
+        accessor = wrapping.get("wrapped_accessor") if wrapping else response["data"]["secret_id_accessor"]
+        _, text = self.raw("POST", f"{path}-accessor/lookup", {"secret_id_accessor": accessor})
+        return "failed to find accessor entry" in text
 
     def _take(self) -> http.client.HTTPConnection:
         try:
