@@ -51,29 +51,37 @@ void config_hide_private_runtime_directory(void)
 }
 
 /* The state must be as safe there as in dir. */
-static bool can_replace(const char *private_dir, const char *dir)
+const char *config_private_dir_obstacle(const char *dir)
 {
         const bool checks_for_agent = geteuid() == 0 && config_flags()->is_check;
+        cleanup_free char *private_dir = mem_printf("%s" PRIVATE_SUFFIX, dir);
         bool is_memory = false;
         struct stat st;
 
-        if (lstat(private_dir, &st) < 0 || !S_ISDIR(st.st_mode) || (st.st_mode & (S_IWGRP | S_IWOTH)))
-                return false;
-        if ((st.st_uid != geteuid() && !checks_for_agent) || access(private_dir, W_OK | X_OK) < 0)
-                return false;
+        if (lstat(private_dir, &st) < 0 || !S_ISDIR(st.st_mode))
+                return "it is not a directory";
+        if (st.st_mode & (S_IWGRP | S_IWOTH))
+                return "other users may write to it";
+        if (st.st_uid != geteuid() && !checks_for_agent)
+                return "it belongs to another user";
+        if (access(private_dir, W_OK | X_OK) < 0)
+                return "the agent cannot write to it";
         if (fs_is_memory(private_dir, &is_memory) < 0 || !is_memory)
-                return false;
-        return swap_spares(private_dir) || !swap_spares(dir);
+                return "it is not on a tmpfs";
+        if (swap_spares(dir) && !swap_spares(private_dir))
+                return "it lacks the mount option noswap";
+        return NULL;
 }
 
 /* A directory that is already there holds a login, and is not moved. */
 char *config_private_state_dir(const struct config *c)
 {
-        cleanup_free char *dir = NULL, *private_dir = NULL;
+        cleanup_free char *dir = NULL;
 
         if (!c->state_dir || !c->is_state_dir_default || !state_link_is_possible(c->state_dir))
                 return NULL;
         dir = config_folder_of(c->state_dir);
-        private_dir = mem_printf("%s" PRIVATE_SUFFIX, dir);
-        return can_replace(private_dir, dir) ? mem_printf("%s%s", private_dir, strrchr(c->state_dir, '/')) : NULL;
+        if (config_private_dir_obstacle(dir))
+                return NULL;
+        return mem_printf("%s" PRIVATE_SUFFIX "%s", dir, strrchr(c->state_dir, '/'));
 }

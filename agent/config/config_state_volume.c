@@ -71,14 +71,25 @@ static bool saves_token_there_by_default(const struct config *c)
 
         if (!c->is_state_dir_default || !config_saves_secrets(c) || getenv("RUNTIME_DIRECTORY"))
                 return false;
-        if (exists(VOLUME ".state") && state_has_login(c->state_dir))
+        if (!config_private_dir_obstacle(VOLUME) && state_has_login(c->state_dir))
                 return false;
         private_dir = config_private_state_dir(c);
         return !private_dir && config_lies_in(c->state_dir, VOLUME);
 }
 
+/* Return: new. A container's own tmpfs is emptied at each restart, so the advice is a volume. */
+static char *advice_on_private_dir(void)
+{
+        const char *obstacle = config_private_dir_obstacle(VOLUME);
+
+        if (obstacle && exists(VOLUME ".state"))
+                return mem_printf(VOLUME ".state cannot be used, because %s; correct that", obstacle);
+        return mem_strdup("add a private tmpfs volume on " VOLUME ".state as UPGRADING.md describes");
+}
+
 void config_check_shared_volume(struct config_reader *r)
 {
+        cleanup_free char *advice = NULL;
         struct stat volume, parent;
         const char *shared;
 
@@ -87,10 +98,11 @@ void config_check_shared_volume(struct config_reader *r)
         if (stat(VOLUME, &volume) < 0 || stat("/run", &parent) < 0 || volume.st_dev == parent.st_dev)
                 return;
         shared = find_shared_path(r, &volume);
-        if (shared)
-                config_error_at(r, r->top,
-                                "the token would be saved in the same volume as %.200s, where an application could "
-                                "read it; mount a tmpfs that only the agent uses on " VOLUME
-                                ".state, or set state_dir = \"%.200s\" if no other container mounts that volume",
-                                shared, r->config->state_dir);
+        if (!shared)
+                return;
+        advice = advice_on_private_dir();
+        config_error_at(r, r->top,
+                        "the token would be saved in the same volume as %.200s, where an application could read it; "
+                        "%s, or set state_dir = \"%.200s\" if no other container mounts that volume",
+                        shared, advice, r->config->state_dir);
 }

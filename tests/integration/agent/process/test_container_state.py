@@ -85,6 +85,23 @@ def test_private_directory_is_the_first_remedy(agent, vault, has_login):
     assert vault.model.counts["login"] == 1
 
 
+@pytest.mark.parametrize("has_login", [False, True])
+@pytest.mark.parametrize(("mount", "reason"), [
+    ("-t tmpfs -o mode=1777 none", "other users may write to it"),
+    ("-t tmpfs -o mode=0700,uid=100 none", "it belongs to another user"),
+    ("-t tmpfs -o mode=0700,ro none", "the agent cannot write to it"),
+    ("--bind /var/lib", "it is not on a tmpfs"),
+], ids=["mode", "owner", "read-only", "disk"])
+def test_unusable_private_directory_is_refused_before_a_reboot_too(agent, vault, has_login, mount, reason):
+    if has_login:
+        agent.configure(TEMPLATE, state_dir=False).start().stop()
+    contain(agent, f"mkdir /run/leasekeeper.state; mount -n {mount} /run/leasekeeper.state")
+    assert agent.configure(SOCKET + TEMPLATE, state_dir=False).run() == 1
+    assert REFUSED in agent.log() and f"/run/leasekeeper.state cannot be used, because {reason}" in agent.log()
+    contain(agent, "mkdir /run/leasekeeper.state; mount -nt tmpfs -o mode=0700 none /run/leasekeeper.state").start()
+    assert vault.model.counts["login"] == 1
+
+
 def test_stated_directory_is_the_second_remedy_and_keeps_the_login(agent, vault):
     agent.configure(TEMPLATE, state_dir=False).start().stop()
     assert agent.configure(SHARED_TEMPLATE, state_dir=False).run() == 1
