@@ -16,7 +16,8 @@
 #include "agent/state/state_location.h"
 #include "common/mem.h"
 
-#define VOLUME "/run/leasekeeper"
+#define VOLUME         "/run/leasekeeper"
+#define PRIVATE_VOLUME VOLUME ".state"
 
 static bool exists(const char *path)
 {
@@ -64,27 +65,43 @@ static const char *find_shared_path(const struct config_reader *r, const struct 
         return NULL;
 }
 
-/* RUNTIME_DIRECTORY states where the state belongs. An earlier release's login stays until the volume is emptied, and then moves. */
-static bool saves_token_there_by_default(const struct config *c)
+/* RUNTIME_DIRECTORY states where the state belongs. */
+static bool is_default_state_in_volume(const struct config *c)
 {
-        cleanup_free char *private_dir = NULL;
+        return c->is_state_dir_default && config_saves_secrets(c) && !getenv("RUNTIME_DIRECTORY") &&
+               config_lies_in(c->state_dir, VOLUME);
+}
 
-        if (!c->is_state_dir_default || !config_saves_secrets(c) || getenv("RUNTIME_DIRECTORY"))
-                return false;
-        if (!config_private_dir_obstacle(VOLUME) && state_has_login(c->state_dir))
-                return false;
-        private_dir = config_private_state_dir(c);
-        return !private_dir && config_lies_in(c->state_dir, VOLUME);
+/* An earlier run's directory stays until the volume is emptied, and then moves. A revoking stop leaves it without a login. */
+static bool moves_to_private_dir(const struct config *c)
+{
+        cleanup_free char *target = config_private_state_dir(c);
+
+        return target || (!config_private_dir_obstacle(VOLUME) && state_was_used(c->state_dir));
+}
+
+/* A check as root accepts any owner, because it cannot know which user the container runs as. */
+static void warn_of_other_owner(struct config_reader *r)
+{
+        struct stat st;
+
+        if (stat(PRIVATE_VOLUME, &st) == 0 && st.st_uid != geteuid())
+                config_warn_at(r, r->top,
+                               PRIVATE_VOLUME " belongs to user %u, and only that user can start the agent with it; "
+                                              "run the check as that user",
+                               (unsigned)st.st_uid);
 }
 
 /* Return: new. A container's own tmpfs is emptied at each restart, so the advice is a volume. */
-static char *advice_on_private_dir(void)
+static char *advice_on_private_dir(const struct config *c)
 {
         const char *obstacle = config_private_dir_obstacle(VOLUME);
 
-        if (obstacle && exists(VOLUME ".state"))
-                return mem_printf(VOLUME ".state cannot be used, because %s; correct that", obstacle);
-        return mem_strdup("add a private tmpfs volume on " VOLUME ".state as UPGRADING.md describes");
+        if (!obstacle)
+                return mem_printf("remove %.200s so that the state can move to " PRIVATE_VOLUME, c->state_dir);
+        if (exists(PRIVATE_VOLUME))
+                return mem_printf(PRIVATE_VOLUME " cannot be used, because %s; correct that", obstacle);
+        return mem_strdup("add a private tmpfs volume on " PRIVATE_VOLUME " as UPGRADING.md describes");
 }
 
 void config_check_shared_volume(struct config_reader *r)
@@ -93,14 +110,18 @@ void config_check_shared_volume(struct config_reader *r)
         struct stat volume, parent;
         const char *shared;
 
-        if (r->depth != CONFIG_FULL || !saves_token_there_by_default(r->config) || !config_is_in_container())
+        if (r->depth != CONFIG_FULL || !is_default_state_in_volume(r->config) || !config_is_in_container())
                 return;
         if (stat(VOLUME, &volume) < 0 || stat("/run", &parent) < 0 || volume.st_dev == parent.st_dev)
                 return;
         shared = find_shared_path(r, &volume);
         if (!shared)
                 return;
-        advice = advice_on_private_dir();
+        if (moves_to_private_dir(r->config)) {
+                warn_of_other_owner(r);
+                return;
+        }
+        advice = advice_on_private_dir(r->config);
         config_error_at(r, r->top,
                         "the token would be saved in the same volume as %.200s, where an application could read it; "
                         "%s, or set state_dir = \"%.200s\" if no other container mounts that volume",

@@ -22,6 +22,13 @@ bool state_has_login(const char *dir)
         return access(path, F_OK) == 0 || access(below, F_OK) == 0;
 }
 
+bool state_was_used(const char *dir)
+{
+        cleanup_free char *lock = mem_printf("%s/" STATE_LOCK_FILE, dir);
+
+        return access(lock, F_OK) == 0 || state_has_login(dir);
+}
+
 json_t *state_peek_tokens(const char *dir, const char *identity)
 {
         cleanup_free char *path = mem_printf("%s/" STATE_TOKENS_FILE, dir);

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -45,6 +46,12 @@ def contain(agent, more="true"):
     return agent
 
 
+def add_private_volume(agent):
+    private = agent.scratch.folder(f"{agent.name}-private", 0, 0o700)
+    contain(agent, f"mkdir /run/leasekeeper.state; mount -n --bind {private} /run/leasekeeper.state")
+    return private
+
+
 def logins_in(directory):
     return [parent for parent, _, names in os.walk(directory) if "tokens.json" in names]
 
@@ -77,8 +84,7 @@ def test_other_agents_start(agent, more, text):
 def test_private_directory_is_the_first_remedy(agent, vault, has_login):
     if has_login:
         agent.configure(TEMPLATE, state_dir=False).start().stop()
-    private = agent.scratch.folder(f"{agent.name}-private", 0, 0o700)
-    contain(agent, f"mkdir /run/leasekeeper.state; mount -n --bind {private} /run/leasekeeper.state")
+    private = add_private_volume(agent)
     agent.configure(SOCKET + TEMPLATE, state_dir=False).start().stop()
     agent.start()
     assert bool(logins_in(agent.volume)) == has_login != bool(logins_in(private))
@@ -108,3 +114,41 @@ def test_stated_directory_is_the_second_remedy_and_keeps_the_login(agent, vault)
     remedy = re.search(r'set (state_dir = "[^"]+")', agent.log())[1]
     agent.configure(SHARED_TEMPLATE + remedy, state_dir=False).start()
     assert vault.model.counts["login"] == 1
+
+
+def test_revoking_stop_does_not_prevent_the_upgrade(agent):
+    agent.configure(TEMPLATE + 'on_stop = "revoke"', state_dir=False).start().stop()
+    assert list(agent.volume.glob("state-*")) and not logins_in(agent.volume)
+    private = add_private_volume(agent)
+    agent.configure(SOCKET + TEMPLATE, state_dir=False).start().stop()
+    shutil.rmtree(next(agent.volume.glob("state-*")))
+    agent.start()
+    assert logins_in(private) and not logins_in(agent.volume)
+
+
+def test_state_directory_that_no_agent_has_used_must_be_removed(agent):
+    assert agent.configure(SOCKET + TEMPLATE, state_dir=False).run() == 1
+    name = re.search(r'set state_dir = "/run/leasekeeper/([^"]+)"', agent.log())[1]
+    (agent.volume / name).mkdir()
+    private = add_private_volume(agent)
+    assert agent.run() == 1
+    assert f"remove /run/leasekeeper/{name} so that the state can move to /run/leasekeeper.state" in agent.log()
+    (agent.volume / name).rmdir()
+    agent.start()
+    assert logins_in(private) and not logins_in(agent.volume)
+
+
+@pytest.mark.parametrize("uid", [0, 100])
+def test_check_as_root_names_the_only_user_who_can_start(agent, uid):
+    contain(agent, f"mkdir /run/leasekeeper.state; mount -nt tmpfs -o mode=0700,uid={uid} none /run/leasekeeper.state")
+    assert agent.configure(SOCKET + TEMPLATE, state_dir=False).run("-check") == 0
+    assert (f"/run/leasekeeper.state belongs to user {uid}, and only that user" in agent.log()) == (uid != 0)
+
+
+def test_private_directory_needs_noswap_if_the_volume_has_it(agent):
+    # A ramfs is never swapped either, and unlike noswap it does not need Linux 6.4.
+    mounts = "mount -nt ramfs none /run/leasekeeper; mkdir /run/leasekeeper.state; "
+    mounts += "mount -nt {} -o mode=0700 none /run/leasekeeper.state"
+    assert contain(agent, mounts.format("tmpfs")).configure(SOCKET + TEMPLATE, state_dir=False).run() == 1
+    assert "/run/leasekeeper.state cannot be used, because it lacks the mount option noswap" in agent.log()
+    contain(agent, mounts.format("ramfs")).start()
