@@ -98,21 +98,25 @@ static char *advice_on_private_dir(const struct config *c)
         const char *obstacle = config_private_dir_obstacle(VOLUME);
 
         if (!obstacle)
-                return mem_printf("remove %.200s so that the state can move to " PRIVATE_VOLUME, c->state_dir);
+                return mem_printf("remove %.200s and do not create it before a start", c->state_dir);
         if (exists(PRIVATE_VOLUME))
-                return mem_printf(PRIVATE_VOLUME " cannot be used, because %s; correct that", obstacle);
+                return mem_printf(PRIVATE_VOLUME " cannot be used, because %s; mount a tmpfs volume there that "
+                                                 "outlives the container, as UPGRADING.md describes",
+                                  obstacle);
         return mem_strdup("add a private tmpfs volume on " PRIVATE_VOLUME " as UPGRADING.md describes");
 }
 
 void config_check_shared_volume(struct config_reader *r)
 {
         cleanup_free char *advice = NULL;
-        struct stat volume, parent;
+        struct stat volume, parent, state;
         const char *shared;
 
         if (r->depth != CONFIG_FULL || !is_default_state_in_volume(r->config) || !config_is_in_container())
                 return;
         if (stat(VOLUME, &volume) < 0 || stat("/run", &parent) < 0 || volume.st_dev == parent.st_dev)
+                return;
+        if (lstat(r->config->state_dir, &state) == 0 && state.st_dev != volume.st_dev) /* It is a mount of its own. */
                 return;
         shared = find_shared_path(r, &volume);
         if (!shared)

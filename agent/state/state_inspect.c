@@ -1,6 +1,7 @@
 /* agent/state/state_inspect.c: reads a state directory without locking or changing it. */
 #include "agent/state/state.h"
 
+#include <errno.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -26,7 +27,7 @@ bool state_was_used(const char *dir)
 {
         cleanup_free char *lock = mem_printf("%s/" STATE_LOCK_FILE, dir);
 
-        return access(lock, F_OK) == 0 || state_has_login(dir);
+        return access(lock, F_OK) == 0 || errno == EACCES || state_has_login(dir);
 }
 
 json_t *state_peek_tokens(const char *dir, const char *identity)

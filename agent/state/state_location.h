@@ -10,7 +10,8 @@
 char *state_dir_subdirectory(const char *dir);
 bool state_link_is_possible(const char *dir); /* Is this absolute path missing, or already the agent's link to another place? */
 bool state_has_login(const char *dir); /* Does dir or its subdirectory have a file of tokens? */
-bool state_was_used(const char *dir); /* Has an agent run with dir, even one that has left no login? */
+/* Has an agent run with dir, even one that has left no login? A directory that this user cannot enter counts as used. */
+bool state_was_used(const char *dir);
 /* Does dir hold a login that a release before 0.3.0 saved for this user and identity? */
 bool state_has_old_login(const char *dir, const char *identity);
 

@@ -126,13 +126,35 @@ def test_revoking_stop_does_not_prevent_the_upgrade(agent):
     assert logins_in(private) and not logins_in(agent.volume)
 
 
-def test_state_directory_that_no_agent_has_used_must_be_removed(agent):
+def create_state_directory(agent):
+    """Return the name of the default directory, which the refusal shows."""
     assert agent.configure(SOCKET + TEMPLATE, state_dir=False).run() == 1
     name = re.search(r'set state_dir = "/run/leasekeeper/([^"]+)"', agent.log())[1]
     (agent.volume / name).mkdir()
+    return name
+
+
+def test_state_directory_may_be_a_volume_of_its_own(agent):
+    name = create_state_directory(agent)
+    contain(agent, f"mount -nt tmpfs -o mode=0700 none /run/leasekeeper/{name}").start()
+    assert not logins_in(agent.volume)
+
+
+def test_unreadable_state_directory_is_not_to_be_removed(agent):
+    name = create_state_directory(agent)
+    os.chown(agent.volume / name, 100, 100)
+    (agent.volume / name).chmod(0o700)
+    add_private_volume(agent)
+    agent.before += ["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
+    assert agent.run() == 1
+    assert "belongs to user 100" in agent.log() and f"remove /run/leasekeeper/{name}" not in agent.log()
+
+
+def test_state_directory_that_no_agent_has_used_must_be_removed(agent):
+    name = create_state_directory(agent)
     private = add_private_volume(agent)
     assert agent.run() == 1
-    assert f"remove /run/leasekeeper/{name} so that the state can move to /run/leasekeeper.state" in agent.log()
+    assert f"remove /run/leasekeeper/{name} and do not create it before a start" in agent.log()
     (agent.volume / name).rmdir()
     agent.start()
     assert logins_in(private) and not logins_in(agent.volume)
