@@ -6,6 +6,7 @@
  */
 #include "agent/config/config_state_dir.h"
 
+#include <fcntl.h>
 #include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,6 +23,13 @@
 static bool exists(const char *path)
 {
         return access(path, F_OK) == 0;
+}
+
+static bool is_mount_point(const char *path)
+{
+        struct statx st;
+
+        return statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 && (st.stx_attributes & STATX_ATTR_MOUNT_ROOT);
 }
 
 bool config_is_in_container(void)
@@ -100,8 +108,8 @@ static char *advice_on_private_dir(const struct config *c)
         if (!obstacle)
                 return mem_printf("remove %.200s and do not create it before a start", c->state_dir);
         if (exists(PRIVATE_VOLUME))
-                return mem_printf(PRIVATE_VOLUME " cannot be used, because %s; mount a tmpfs volume there that "
-                                                 "outlives the container, as UPGRADING.md describes",
+                return mem_printf(PRIVATE_VOLUME " cannot be used, because %s; correct that, and use a "
+                                                 "volume that outlives the container",
                                   obstacle);
         return mem_strdup("add a private tmpfs volume on " PRIVATE_VOLUME " as UPGRADING.md describes");
 }
@@ -109,18 +117,25 @@ static char *advice_on_private_dir(const struct config *c)
 void config_check_shared_volume(struct config_reader *r)
 {
         cleanup_free char *advice = NULL;
-        struct stat volume, parent, state;
+        struct stat volume, parent;
         const char *shared;
 
         if (r->depth != CONFIG_FULL || !is_default_state_in_volume(r->config) || !config_is_in_container())
                 return;
         if (stat(VOLUME, &volume) < 0 || stat("/run", &parent) < 0 || volume.st_dev == parent.st_dev)
                 return;
-        if (lstat(r->config->state_dir, &state) == 0 && state.st_dev != volume.st_dev) /* It is a mount of its own. */
-                return;
         shared = find_shared_path(r, &volume);
         if (!shared)
                 return;
+        /* The state can never move out of a mount, and a recursive bind of the volume shows that mount to the application. */
+        if (is_mount_point(r->config->state_dir)) {
+                config_error_at(r, r->top,
+                                "the token would be saved in the same volume as %.200s, in a directory that is a mount "
+                                "of its own; set state_dir = \"%.200s\" if only this container has that mount, or else "
+                                "remove the mount",
+                                shared, r->config->state_dir);
+                return;
+        }
         if (moves_to_private_dir(r->config)) {
                 warn_of_other_owner(r);
                 return;

@@ -134,10 +134,18 @@ def create_state_directory(agent):
     return name
 
 
-def test_state_directory_may_be_a_volume_of_its_own(agent):
+@pytest.mark.parametrize("has_login", [False, True])
+def test_state_directory_that_is_a_mount_must_be_stated(agent, vault, has_login):
     name = create_state_directory(agent)
-    contain(agent, f"mount -nt tmpfs -o mode=0700 none /run/leasekeeper/{name}").start()
-    assert not logins_in(agent.volume)
+    own, private = (agent.scratch.folder(f"{agent.name}-{kind}", 0, 0o700) for kind in ("own", "private"))
+    contain(agent, f"mount -n --bind {own} /run/leasekeeper/{name}; "
+                   f"mkdir /run/leasekeeper.state; mount -n --bind {private} /run/leasekeeper.state")
+    if has_login:
+        agent.configure(TEMPLATE, state_dir=False).start().stop()
+    assert agent.configure(SOCKET + TEMPLATE, state_dir=False).run("-check") == 1 and agent.run() == 1
+    remedy = re.search(r'is a mount of its own; set (state_dir = "[^"]+") if only this container', agent.log())[1]
+    agent.configure(SOCKET + TEMPLATE + remedy, state_dir=False).start()
+    assert logins_in(own) and vault.model.counts["login"] == 1
 
 
 def test_unreadable_state_directory_is_not_to_be_removed(agent):
