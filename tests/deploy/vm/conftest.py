@@ -13,11 +13,17 @@ from vm import Vm, make_disk
 LOG_DIR = os.path.join(TOP, "build", "test-logs")
 
 
+class RemoteDeployment(Deployment):
+    def dbinfo(self):
+        """The database is on another machine and offers no TLS, which notesd refuses by default."""
+        return {**super().dbinfo(), "ssl_mode": "disabled"}
+
+
 @pytest.fixture(scope="session")
 def deployed(scratch, pair):
     debs = build_debs()
     disk = make_disk(debs)
-    deployment = Deployment(None, scratch, pair, LOG_DIR)
+    deployment = RemoteDeployment(None, scratch, pair, LOG_DIR)
     ports = (deployment.app.port, deployment.app.tls_port)
     deployment.box = Vm(disk, ports, os.path.join(LOG_DIR, "vm-console.log"))
     try:
