@@ -33,6 +33,7 @@ struct launch {
         const struct exec_child *child;
         char *stack_top;
         char pid_entry[sizeof("LISTEN_PID=") + U64_TEXT_LEN];
+        bool shares_memory; /* The program sets this, so it stays false in the reaper if an emulator has made copies. */
 };
 
 /* result: the program's process ID, or -errno. */
@@ -58,6 +59,7 @@ __attribute__((no_sanitize_address)) static int become_program(void *arg)
         struct launch *l = arg;
         bool is_ready = enter_group(l->child->group);
 
+        l->shares_memory = true;
         parse_u64_write((uint64_t)getpid(), l->pid_entry + strlen(l->pid_entry));
         for (size_t i = 0; is_ready && i < l->sockets->len; i++)
                 is_ready = dup2(l->sockets->fds[i], EXEC_FIRST_SOCKET + (int)i) >= 0;
@@ -95,6 +97,11 @@ static char **with_sockets(struct launch *l, char *count_entry, char *names_entr
 
 /* --- the reaper --- */
 
+__attribute__((noreturn)) static void run_reaper(pid_t program)
+{
+        _exit(reaper_run(program, "leasekeeper") ? REAPER_EXIT_DAEMON : CTL_DONE);
+}
+
 /*
  * The new image has none of our secrets or connections. If it cannot be run, we adopt the program, and signal it directly.
  * The same happens if the reaper is killed. posix_spawn() would leave two signals ignored in the program.
@@ -105,9 +112,9 @@ __attribute__((noreturn, noinline, no_sanitize_address)) static void become_reap
         char number[U64_TEXT_LEN + 1] = "", *libraries = getenv("LD_LIBRARY_PATH");
         char *const words[] = {name, number, NULL};
         char *const environment[] = {libraries ? libraries - strlen(LIBRARY_PATH) : NULL, NULL};
+        bool can_adopt = prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL) == 0;
         pid_t program;
 
-        (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL);
         program = clone(become_program, l->stack_top, CLONE_VM | CLONE_VFORK | SIGCHLD, l);
         if (!report(l, program < 0 ? -errno : program) || program < 0 || !can_be_reaper)
                 _exit(CTL_FAILED);
@@ -119,6 +126,9 @@ __attribute__((noreturn, noinline, no_sanitize_address)) static void become_reap
         parse_u64_write((uint64_t)program, number);
         execve("/proc/self/exe", words, environment);
         execve((const char *)getauxval(AT_EXECFN), words, environment); /* NOLINT(performance-no-int-to-ptr) */
+        /* qemu-user may have no subreapers either, so nobody else would see the program exit. Its copy of us can simply continue. */
+        if (!can_adopt && !l->shares_memory)
+                run_reaper(program);
         _exit(CTL_FAILED);
 }
 
@@ -140,7 +150,7 @@ void ctl_exec_reaper(int argc, char **argv)
                 return;
         if (parse_u64(argv[1], strlen(argv[1]), INT32_MAX, &program) < 0 || program == 0)
                 _exit(CTL_MISUSE);
-        _exit(reaper_run((pid_t)program, "leasekeeper") ? REAPER_EXIT_DAEMON : CTL_DONE);
+        run_reaper((pid_t)program);
 }
 
 /* --- the supervisor --- */

@@ -38,15 +38,19 @@ def test_arm64_build_works_under_qemu(root, server):
           allow {{ user = "root" }}
         }}
     """)
+    root.write("/stopped", 'trap "exit 8" TERM; kill $1; while :; do sleep 0.1; done')
     # The second run adopts the certificate of the first.
     script = """for run in 1 2; do
             qemu /sbin/leasekeeperd -config /agent.hcl &
             qemu /bin/leasekeeper exec -env P=app.password -env C=tls.certificate -- sh -c 'echo "$P $C"' >/out$run
+            qemu /bin/leasekeeper exec -env P=app.password -- sh -c 'exit 7' || echo $? >>/statuses
+            sh -c 'exec qemu /bin/leasekeeper exec -env P=app.password -- sh /stopped $$' || echo $? >>/statuses
             kill $!; wait $!
         done"""
     output(root.sh(script, LEASEKEEPER_SOCKET="/run/agent.sock"))
     assert root.at("/out1").read_text().startswith("hunter2 -----BEGIN CERTIFICATE-----")
     assert root.at("/out1").read_text() == root.at("/out2").read_text()
+    assert root.at("/statuses").read_text().split() == ["7", "8"] * 2
 
 
 def test_release_has_every_file_with_its_checksum(tmp_path):
