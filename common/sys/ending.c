@@ -13,6 +13,8 @@ int ending_apply(int ending)
 
         if (signo <= 0 || signo == SIGTSTP || signo == SIGTTIN || signo == SIGTTOU || signo == SIGSTOP)
                 return ending & 0xff;
+        if (getpid() == 1) /* The kernel would ignore the signal, and qemu-user would wait for it for ever. */
+                return ending & 0xff;
         (void)prctl(PR_SET_DUMPABLE, 0UL, 0UL, 0UL,
                     0UL); /* Our core file would hold secrets, and replace the program's. */
         (void)signal(signo, SIG_DFL);

@@ -1,5 +1,7 @@
 """What needs further builds: arm64 under qemu, the files of a release, and a build from source on a bare Debian."""
 
+import signal
+
 import pytest
 
 from roots import BUILD, TOP, VERSION, output, run, tarball
@@ -51,6 +53,13 @@ def test_arm64_build_works_under_qemu(root, server):
     assert root.at("/out1").read_text().startswith("hunter2 -----BEGIN CERTIFICATE-----")
     assert root.at("/out1").read_text() == root.at("/out2").read_text()
     assert root.at("/statuses").read_text().split() == ["7", "8"] * 2
+
+    # As process 1, exec stops the server of a start script, and exits although that script has died of the signal.
+    root.write("/server", 'trap "echo stopped >/server-state; exit" TERM; kill 1; while :; do sleep 0.1; done')
+    script = """qemu /sbin/leasekeeperd -config /agent.hcl &
+        exec qemu /bin/leasekeeper exec -env P=app.password -- sh -c 'sh /server; echo finished'"""
+    assert root.sh(script, seconds=60, LEASEKEEPER_SOCKET="/run/agent.sock").returncode == 128 + signal.SIGTERM
+    assert root.at("/server-state").read_text() == "stopped\n"
 
 
 def test_release_has_every_file_with_its_checksum(tmp_path):
