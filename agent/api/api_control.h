@@ -23,6 +23,7 @@ enum api_status_part {
         API_STATUS_LEAVING = 1 << 2,
         API_STATUS_UNFINISHED = 1 << 3,
         API_STATUS_FILE_WARNINGS = 1 << 4, /* The warnings that need a system call for each output file. */
+        API_STATUS_OLD_LEASES = 1 << 5,    /* The entries of `unfinished` about old leases. */
 };
 
 struct api_control { /* The last argument of each function is output_context.agent. */

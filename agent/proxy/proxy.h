@@ -41,7 +41,7 @@ void proxy_on_lease_check(struct proxy *p, const char *name); /* Vault has respo
 bool proxy_is_ready(const struct proxy *p); /* false while the proxy is the only output and there is no token */
 void proxy_troubles(const struct proxy *p, struct health *h);
 
-/* An operator's rotation revokes the shared leases of one name, or with NULL of all. Return: new: the list of those names. */
+/* An operator's rotation revokes the shared leases of one name; with NULL, it is proxy_refresh(). Return: new: a list with that name, if it has any. */
 json_t *proxy_rotate(struct proxy *p, const char *name);
 void proxy_refresh(struct proxy *p); /* A signal's rotation: the next reads get new leases and values, but nothing is revoked. */
 

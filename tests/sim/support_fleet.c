@@ -183,6 +183,8 @@ static void minted(struct fleet *f, struct fleet_agent *a, struct fleet_ward *w,
         if (w->life.kind == KIND_CERTIFICATE)
                 grant.not_after_usec = now.wall_usec + answer->ttl_usec;
         life_on_content(&w->life, now, &grant);
+        if (f->o.is_untold)
+                life_on_unconfirmed(&w->life, w->life.current.number);
         if (w->life.kind == KIND_CERTIFICATE)
                 lease_begin_trust(&w->life.current, now,
                                   &(struct trust_facts){.kind = KIND_CERTIFICATE, .has_serial = true});
@@ -212,6 +214,8 @@ static void answered(struct fleet *f, struct fleet_agent *a, struct fleet_ward *
                         life_on_renew_failed(&w->life, now, r.outcome, r.word, 0);
                 break;
         case FLEET_LOOK_UP:
+                if (ok && r.ttl_usec == 0) /* This stands for "invalid lease". */
+                        life_on_settled(&w->life, w->number);
                 if (ok)
                         life_on_looked_up(&w->life, now, f->now_usec, r.ttl_usec);
                 else
@@ -223,7 +227,7 @@ static void answered(struct fleet *f, struct fleet_agent *a, struct fleet_ward *
                 break;
         default:
                 if (ok)
-                        life_on_revoked(&w->life);
+                        life_on_revoked(&w->life, now);
                 else
                         life_on_revoke_failed(&w->life, now, r.outcome, 0);
         }
@@ -243,6 +247,19 @@ static void follow_certificate(struct fleet *f, struct life *l, uint64_t *at_use
                 *at_usec = usec_min(*at_usec, l->current.trust.repeat_usec);
 }
 
+/* This Vault drops every user in time, so one lookup settles a lease that has ended. */
+static void confirm_ends(struct fleet *f, struct life *l, uint64_t *at_usec)
+{
+        if (l->away)
+                return;
+        while (ended_due_usec(&l->ended) <= f->now_usec) {
+                (void)ended_begin(&l->ended);
+                fleet_vault_count(f, FLEET_CONFIRM);
+                ended_on_reply(&l->ended, fleet_instant(f), ENDED_GONE, 0);
+        }
+        *at_usec = usec_min(*at_usec, ended_due_usec(&l->ended));
+}
+
 /* Return: was something done? */
 static bool tend_secret(struct fleet *f, struct fleet_ward *w, uint64_t *at_usec)
 {
@@ -255,6 +272,7 @@ static bool tend_secret(struct fleet *f, struct fleet_ward *w, uint64_t *at_usec
         bool is_serial;
 
         follow_certificate(f, &w->life, at_usec);
+        confirm_ends(f, &w->life, at_usec);
         now = fleet_instant(f);
         action = life_next(&w->life, now);
         is_serial = action.step == LIFE_LOOK_UP && w->life.kind == KIND_CERTIFICATE;
@@ -265,7 +283,7 @@ static bool tend_secret(struct fleet *f, struct fleet_ward *w, uint64_t *at_usec
                 w->lost_usec = f->now_usec;
                 f->lost++;
                 return true;
-        case LIFE_DROP: life_dropped(&w->life, action.number); return true;
+        case LIFE_DROP: life_dropped(&w->life, now, action.number); return true;
         case LIFE_STALE: life_stale(&w->life); return true;
         default: break;
         }
@@ -313,8 +331,10 @@ static bool step(struct fleet *f, struct fleet_agent *a, uint64_t *at_usec)
 
 static void start_agent(struct fleet *f, struct fleet_agent *a, uint64_t at_usec)
 {
-        const struct life_config config = {
-                .grace_usec = 30 * USEC_PER_SEC, .refresh_usec = 300 * USEC_PER_SEC, .verify_usec = USEC_NEVER};
+        const struct life_config config = {.grace_usec = 30 * USEC_PER_SEC,
+                                           .refresh_usec = 300 * USEC_PER_SEC,
+                                           .verify_usec = USEC_NEVER,
+                                           .keeps_overlap = true};
 
         session_init(&a->session);
         a->told_away = true;

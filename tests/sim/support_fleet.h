@@ -16,6 +16,7 @@ enum fleet_op { /* what Vault is asked */
                 FLEET_LOOK_UP,
                 FLEET_SERIAL, /* the lookup of a certificate */
                 FLEET_REVOKE,
+                FLEET_CONFIRM, /* the lookup of a lease that has ended */
                 FLEET_PROBE, /* sys/health; in no rate, for it costs next to nothing */
                 FLEET_OPS,
 };
@@ -29,6 +30,7 @@ struct fleet_options {
         double token_s, token_max_s; /* token_max_s 0: periodic */
         bool token_batch;
         bool has_exec;  /* A program under exec uses the first secret of each agent. */
+        bool is_untold; /* Nothing tells the programs of a new version, so each replaced lease is left to expire. */
         double start_s; /* the agents start spread evenly over so long */
         double carries; /* requests a second that Vault answers; 0: any number */
         double seconds; /* it runs so long at most */

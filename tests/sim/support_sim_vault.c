@@ -217,7 +217,7 @@ static void tell_secret(struct sim *s, const struct sim_flight *f, const struct 
                 break;
         default:
                 if (ok)
-                        life_on_revoked(&s->life);
+                        life_on_revoked(&s->life, now);
                 else
                         life_on_revoke_failed(&s->life, now, d->outcome, retry);
         }

@@ -1,7 +1,7 @@
 /*
  * tests/sim/test_fleet.c: what thousands of agents ask of one Vault, and that chance spreads it (docs/SCALE.md). With arguments it prints one
  * scene: test_fleet SCENE AGENTS jitter|none. A line a minute: seconds since the event, requests a second, the highest rate over 10 s in it, probes a second.
- * The last line is the number of leases that were lost.
+ * The last line has the number of leases that were lost, and that of the lookups which confirmed a lease's end.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -52,19 +52,20 @@ static const struct scene {
         double token_max_s;
         bool token_batch;
         unsigned certificates; /* Each agent has these in addition to its leases. */
-        bool has_exec;
+        bool has_exec, is_untold;
 } scenes[] = {
-        {"steady", NULL, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
-        {"outage", seal, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
-        {"long-outage", seal_for_long, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
-        {"deploy", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
-        {"slow-deploy", deploy_in_twenty_minutes, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
-        {"revoked", fleet_revoke_leases, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false},
-        {"lease-max", NULL, 22 * HOUR, 26 * HOUR, 60, 0, false, 0, false},
-        {"token-max", NULL, 5 * HOUR, 9 * HOUR, 60, 8 * HOUR, false, 0, false},
-        {"batch", NULL, 0.25 * HOUR, 4.25 * HOUR, 60, 0, true, 0, false},
-        {"certificates", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 3, false},
-        {"exec", NULL, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, true},
+        {"steady", NULL, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false, false},
+        {"outage", seal, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false, false},
+        {"long-outage", seal_for_long, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false, false},
+        {"deploy", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false, false},
+        {"slow-deploy", deploy_in_twenty_minutes, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false, false},
+        {"revoked", fleet_revoke_leases, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, false, false},
+        {"lease-max", NULL, 22 * HOUR, 26 * HOUR, 60, 0, false, 0, false, false},
+        {"lease-expiry", NULL, 22 * HOUR, 26 * HOUR, 60, 0, false, 0, false, true},
+        {"token-max", NULL, 5 * HOUR, 9 * HOUR, 60, 8 * HOUR, false, 0, false, false},
+        {"batch", NULL, 0.25 * HOUR, 4.25 * HOUR, 60, 0, true, 0, false, false},
+        {"certificates", deploy_in_a_minute, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 3, false, false},
+        {"exec", NULL, SETTLE, SETTLE + 4 * HOUR, 24 * HOUR, 0, false, 0, true, false},
 };
 
 static const struct scene *find(const char *name)
@@ -80,7 +81,8 @@ static struct fleet *run(const struct scene *s, unsigned agents, bool no_jitter)
         struct fleet *f = fleet_new(.agents = agents, .secrets = 3 + s->certificates, .certificates = s->certificates,
                                     .certificate_s = 24 * HOUR, .lease_s = HOUR, .max_s = 24 * HOUR, .token_s = HOUR,
                                     .token_max_s = s->token_max_s, .token_batch = s->token_batch, .start_s = s->start_s,
-                                    .seconds = s->until_s, .has_exec = s->has_exec, .no_jitter = no_jitter);
+                                    .seconds = s->until_s, .has_exec = s->has_exec, .is_untold = s->is_untold,
+                                    .no_jitter = no_jitter);
 
         fleet_run_to(f, s->at_s);
         if (s->happen)
@@ -100,7 +102,7 @@ static int print_scene(const char *name, unsigned agents, bool no_jitter)
         for (double at = s->at_s; at < s->until_s; at += 60)
                 printf("%.0f %.1f %.1f %.1f\n", at - s->at_s, fleet_rate(f, at, at + 60),
                        fleet_peak(f, at, at + 60, 10), fleet_asked(f, FLEET_PROBE, at, at + 60) / 60.0);
-        printf("lost %u\n", fleet_lost(f));
+        printf("lost %u confirmed %u\n", fleet_lost(f), fleet_asked(f, FLEET_CONFIRM, s->at_s, s->until_s));
         fleet_free(f);
         return 0;
 }

@@ -67,6 +67,54 @@ static void revoke_old_lease(void)
         world.lease[0].revoked_s = world.now_s;
 }
 
+#define TWO_HOURS_S 7200
+
+static void start_long_job(const char *block)
+{
+        world.max_s = world.token_s = world.token_max_s = 1e6;
+        start_job(block);
+}
+
+static void ignore_result(struct api_relogin *, int, const char *, uint64_t)
+{
+}
+
+static void replace_by_relogin(void)
+{
+        static struct api_relogin request = {.done = ignore_result};
+        void *arg;
+        const struct api_control *control = world_control(&arg);
+
+        control->relogin(&request, arg);
+        world_run_for(2);
+        assert_int_equal(world.leases, 2);
+}
+
+static void default_limit_applies_only_after_rotate(void **)
+{
+        start_long_job(BLOCK(""));
+        replace_by_relogin();
+        assert_int_equal(keep_for(TWO_HOURS_S), TWO_HOURS_S);
+        assert_true(first_lease_lives());
+        rotate("db");
+        assert_int_equal(keep_for(1), 0);
+        assert_only_the_last_lease_remains();
+}
+
+static void stated_limit_applies_after_any_replacement(void **)
+{
+        start_long_job(BLOCK("keep_limit = \"1h\""));
+        replace_by_relogin();
+        assert_in_range(keep_for(TWO_HOURS_S), 3590, 3600);
+}
+
+static void default_limit_applies_to_a_former_role(void **)
+{
+        start_long_job(BLOCK(""));
+        configure(OTHER "secret \"db\" {\n path = \"database/creds/other\"\n}\n");
+        assert_in_range(keep_for(TWO_HOURS_S), 3590, 3600);
+}
+
 static void valid_lease_is_looked_up_once(void **state)
 {
         start_job(BLOCK(""));
@@ -224,6 +272,9 @@ static void verify_0_prevents_the_lookup(void **state)
 int main(void)
 {
         const struct CMUnitTest tests[] = {
+                T(default_limit_applies_only_after_rotate),
+                T(stated_limit_applies_after_any_replacement),
+                T(default_limit_applies_to_a_former_role),
                 T(valid_lease_is_looked_up_once),
                 T(short_hold_causes_no_lookup),
                 T(revocation_before_the_rotation_ends_the_hold),

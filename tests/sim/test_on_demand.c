@@ -127,6 +127,29 @@ static void nothing_is_issued_until_a_command_asks(void **)
         assert_non_null(start_as(1)->lease);
 }
 
+/* Their leases count towards the limit only until they expire, and their retries then share one pace. */
+static void users_that_cannot_be_dropped_stop_no_later_command(void **)
+{
+        unsigned before;
+
+        configure(BLOCK(""));
+        world_fail_drops(true);
+        for (unsigned i = 0; i < LIMIT; i++)
+                finish(start_as(1));
+        run_for(world.lease_s + 300);
+        before = world_asked("sys/leases/revoke");
+        assert_non_null(start_as(1)->lease);
+        run_for(600);
+        assert_in_range(world_asked("sys/leases/revoke") - before, 10, 40);
+        assert_string_equal(health(), "degraded");
+        world_fail_drops(false);
+        finish(&commands[LIMIT]);
+        run_for(20);
+        for (unsigned i = 0; i <= LIMIT; i++)
+                assert_false(world_user_works(commands[i].lease));
+        assert_string_equal(health(), "ok");
+}
+
 static void lease_is_renewed_until_its_command_finishes(void **)
 {
         configure(BLOCK(""));
@@ -420,6 +443,7 @@ int main(void)
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(random_histories_keep_exactly_the_leases_of_running_commands),
                 T(nothing_is_issued_until_a_command_asks),
+                T(users_that_cannot_be_dropped_stop_no_later_command),
                 T(lease_is_renewed_until_its_command_finishes),
                 T(closed_stream_ends_the_lease_after_ten_seconds_at_least),
                 T(max_ttl_ends_the_command_without_a_successor),

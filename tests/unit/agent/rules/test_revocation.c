@@ -50,7 +50,7 @@ static enum revocation_verdict decide(const char *id, struct lease lease, struct
 {
         enum revocation_verdict verdict;
 
-        lease.id = lease_id_new(id);
+        lease_set_id(&lease, id);
         verdict = revocation_decide(&lease, context);
         lease_end(&lease);
         return verdict;
