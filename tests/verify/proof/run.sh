@@ -8,7 +8,7 @@ set -eu
 cd "$(dirname "$0")/../../.."
 mkdir -p build/proof
 
-PROOFS="vault 4 3 2 1 0 session trust delivery window" # the slowest first
+PROOFS="vault 4 3 2 1 0 session trust ended delivery window" # the slowest first
 
 # unreached LOG SOURCE...: names the functions of these files in which Eva did not reach every statement.
 unreached() {
@@ -50,8 +50,8 @@ vault)
         ;;
 [0-4])
         prove "rules-$1" "agent/rules, $1 replaced versions" -cpp-extra-args="-DREPLACED=$1" -eva-domains octagon -eva-slevel 40 \
-                -eva-auto-loop-unroll 8 -eva-slevel-function life_lease_to_evict:1000 -eva-split-return-function life_lease_to_evict:0:1:2:3 \
-                tests/verify/proof/rules.c agent/rules/bucket.c agent/rules/kind.c agent/rules/lease.c \
+                -eva-auto-loop-unroll 8 -eva-slevel-function limit_failing:1000 \
+                tests/verify/proof/rules.c agent/rules/bucket.c agent/rules/ended.c agent/rules/kind.c agent/rules/lease.c \
                 agent/rules/life*.c agent/rules/revocation.c agent/rules/token.c agent/rules/trust.c common/backoff.c
         ;;
 session)
@@ -63,6 +63,11 @@ trust)
         reach_all=agent/rules/trust.c
         prove trust "agent/rules, trust" -main use_trust -cpp-extra-args=-DREPLACED=0 -eva-domains octagon -eva-slevel 10 \
                 tests/verify/proof/rules.c agent/rules/trust.c agent/rules/lease.c common/backoff.c
+        ;;
+ended)
+        prove ended "agent/rules, ended leases" -main use_ended -cpp-extra-args=-DREPLACED=0 -eva-domains octagon -eva-slevel 200 \
+                -eva-split-return-function find_in_flight:full \
+                tests/verify/proof/rules.c agent/rules/ended.c agent/rules/lease.c agent/rules/token.c agent/rules/trust.c common/backoff.c
         ;;
 window)
         reach_all=agent/rules/window.c
