@@ -22,6 +22,7 @@ SCENES = [
     ("slow-deploy", "20-minute deployment", 0),
     ("revoked", "All leases revoked", 0),
     ("lease-max", "Leases reach max_ttl together", 0),
+    ("lease-expiry", "The same, and they are left to expire", 0),
     ("token-max", "Tokens reach max_ttl together", 0),
     ("batch", "Batch tokens expire together", 0),
     ("certificates", "After a 1-minute deployment with 3 certificates each", 120),
@@ -32,10 +33,10 @@ LOW, HIGH = 10, 10000  # requests a second, on a logarithmic scale
 
 
 def series(scene, agents, chance):
-    """Return: [(seconds, requests a second, the highest over 10 s, probes a second)], one a minute; and the leases lost."""
+    """Return: [(seconds, requests a second, the highest over 10 s, probes a second)], one a minute; the leases lost, and the ends confirmed."""
     run = subprocess.run([sys.argv[1], scene, str(agents), chance], capture_output=True, text=True, check=True)
     *minutes, last = run.stdout.splitlines()
-    return [tuple(float(word) for word in line.split()) for line in minutes], int(last.split()[1])
+    return [tuple(float(word) for word in line.split()) for line in minutes], [int(word) for word in last.split()[1::2]]
 
 
 def number(value):
@@ -90,12 +91,13 @@ def svg(results, steady):
 # --- tables ---
 
 def simulated(results, lost, steady):
-    rows = ["| scenario | peak requests/s | times the steady rate | peak without jitter | peak probes/s | leases lost |",
-            "|---|---|---|---|---|---|"]
+    rows = ["| scenario | peak requests/s | times the steady rate | peak without jitter | peak probes/s | leases lost | lookups of ended leases |",
+            "|---|---|---|---|---|---|---|"]
     for scene, title, since in SCENES:
         spread, plain = (max(rate for at, _, rate, _ in points if at >= since) for points in results[scene])
         probes = max(point[3] for point in results[scene][0])
-        rows.append(f"| {title} | {number(spread)} | {spread / steady:.1f} | {number(plain)} | {number(probes)} | {lost[scene]:,} |")
+        counts = " | ".join(map(number, lost[scene]))
+        rows.append(f"| {title} | {number(spread)} | {spread / steady:.1f} | {number(plain)} | {number(probes)} | {counts} |")
     return "\n".join(rows)
 
 
