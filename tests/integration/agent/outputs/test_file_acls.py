@@ -211,8 +211,9 @@ def test_configured_mode_decides_for_every_kind_of_output(site):
 
 @pytest.mark.parametrize("site", ["cap_chown"], indirect=True)
 def test_file_that_is_given_away_admits_nobody_new(site):
-    site.keep_open()
-    expected = {site.template(site.file(name, case), 'user = "64470"'): case.readers for name, case in TEMPLATES.items()}
+    closed = {"banned-user": "staff banned", "banned-group": "staff banned"}  # With `user`, other users lose their access.
+    expected = {site.template(site.file(name, case), 'user = "64470"'): closed.get(name, case.readers)
+                for name, case in TEMPLATES.items()}
     site.start(*expected)
     site.change("second", *expected)
     site.assert_readers(expected)
