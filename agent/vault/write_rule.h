@@ -24,6 +24,8 @@ struct write_request { /* All fields are borrowed. */
         const struct secret *parameters; /* As in struct spec. NULL if they are unknown. */
         const char *mount_type;          /* NULL if the mount is unknown; then only the path's spelling counts. */
         size_t mount_len;                /* The length of the mount at the start of path, with its slash. */
+        bool is_kv1;                     /* The mount is KV version 1, which keeps no earlier value. */
+        bool follows_read;               /* As in struct spec. */
 };
 
 /* A write with an objection is never granted by the printed policy or by advice, even if it is not refused. */

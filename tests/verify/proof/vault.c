@@ -96,7 +96,9 @@ static void decide_write(void)
                                                   .path = any_text(),
                                                   .parameters = any_flag() ? secret_new(0) : NULL,
                                                   .mount_type = any_text_or_null(),
-                                                  .mount_len = any(0, TEXT_MAX)});
+                                                  .mount_len = any(0, TEXT_MAX),
+                                                  .is_kv1 = any_flag(),
+                                                  .follows_read = any_flag()});
 }
 
 static void read_path(void)

@@ -1,6 +1,7 @@
 """A request that is meant to fetch a secret changes nothing in Vault, even if the policy allows every write."""
 
 import json
+import signal
 
 import pytest
 from live_check import parse_rows
@@ -62,6 +63,17 @@ def test_template_may_store_a_release_but_not_a_lone_version_number(site):
     site.configure(template(site, f'secret "{mount}/db" "version=1.2"'))
     assert site.agent.run("-exit-after-auth") == 0
     assert site.vault.call("GET", f"{mount}/db")["data"] == {"version": "1.2"}
+
+
+def test_template_writes_below_creds_in_kv1_only_after_reading_that_path(site):
+    path = site.mount("apps", "kv") + "/creds/db"
+    site.put(path, STORED)
+    site.put(f"{path}-other", STORED)
+    blocks = template(site, f'or (not (secret "{path}-other")) (secret "{path}" "p=new")')
+    assert_refused(site, blocks, "read it with optionalSecret first", path)
+    site.configure(blocks.replace("-other", ""))
+    site.agent.process.popen.send_signal(signal.SIGHUP)
+    site.until("the intended write", lambda: site.vault.call("GET", path)["data"] == {"p": "new"})
 
 
 @pytest.mark.parametrize("operation", ["issue", "sign"])

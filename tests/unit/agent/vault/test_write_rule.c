@@ -26,7 +26,7 @@ struct write_case {
         const char *path, *parameters, *expected;
 };
 
-static void check(const struct write_case *c)
+static void check_with(const struct write_case *c, bool is_kv1, bool follows_read)
 {
         cleanup_secret struct secret *parameters = secret_new_from(c->parameters, strlen(c->parameters));
         char actual[WRITE_AUTHORS + 1] = "";
@@ -37,7 +37,9 @@ static void check(const struct write_case *c)
                                                                   .path = c->path,
                                                                   .parameters = parameters,
                                                                   .mount_type = c->type,
-                                                                  .mount_len = c->mount ? strlen(c->mount) : 0});
+                                                                  .mount_len = c->mount ? strlen(c->mount) : 0,
+                                                                  .is_kv1 = is_kv1,
+                                                                  .follows_read = follows_read});
 
                 actual[author] = '-';
                 if (verdict.objection)
@@ -45,6 +47,26 @@ static void check(const struct write_case *c)
         }
         if (strcmp(actual, c->expected) != 0)
                 fail_msg("%s with %s: %s instead of %s", c->path, c->parameters, actual, c->expected);
+}
+
+static void check(const struct write_case *c)
+{
+        check_with(c, false, false);
+}
+
+static void kv1_path_like_an_operation_must_be_read_before_a_write(void **state)
+{
+        static const char *const paths[] = {"apps/creds/db", "apps/issue/web", "apps/team/sts/db", "apps/token"};
+
+        (void)state;
+        for (size_t i = 0; i < array_len(paths); i++) {
+                check(&(struct write_case){NULL, NULL, paths[i], VALUE, ORDINARY}); /* The printed policy grants it. */
+                check_with(&(struct write_case){"apps/", "kv", paths[i], VALUE, PINNED}, true, false);
+                check_with(&(struct write_case){"apps/", "kv", paths[i], VALUE, STORED}, true, true);
+                check_with(&(struct write_case){"apps/", "kv", paths[i], VALUE, STORED}, false, false);
+                check_with(&(struct write_case){"apps/", "kv", paths[i], VERSION, PINNED}, true, true);
+        }
+        check_with(&(struct write_case){"apps/", "kv", "apps/db", VALUE, STORED}, true, false);
 }
 
 static void known_mount_decides_whatever_its_name(void **state)
@@ -168,6 +190,7 @@ int main(void)
 {
         const struct CMUnitTest tests[] = {
                 cmocka_unit_test(known_mount_decides_whatever_its_name),
+                cmocka_unit_test(kv1_path_like_an_operation_must_be_read_before_a_write),
                 cmocka_unit_test(spelling_shows_a_stored_secret),
                 cmocka_unit_test(spelling_shows_a_setting),
                 cmocka_unit_test(operations_are_allowed_on_a_mount_of_any_name),
