@@ -13,7 +13,15 @@
 struct state;
 
 bool origin_writes_one_of(const struct config *c, const json_t *files); /* files: {PATH:true} */
-/* At a start, before anything is loaded: forgets what another configuration saved, and records that the state is now this one's. */
-void origin_claim_state(const struct config *c, struct state *st);
+/*
+ * At a start, before anything is loaded: forgets what another configuration saved, and records that the state is now this one's.
+ * Return: as origin_save().
+ */
+uint64_t origin_claim_state(const struct config *c, struct state *st);
+/*
+ * Saves the configuration's origin, and with it the earliest time at which the wall clock has placed this boot, by which a signal
+ * hook dates a process. boot_wall_usec is the previous result, or USEC_NEVER. Return: that earliest time.
+ */
+uint64_t origin_save(const struct config *c, struct state *st, uint64_t boot_wall_usec);
 
 #endif

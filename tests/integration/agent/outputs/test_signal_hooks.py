@@ -7,9 +7,11 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from daemons import Agent
+from fake_clock import FakeClock
 from servers import wait_until
 from vault import FakeVault
 
@@ -34,15 +36,16 @@ def agent(scratch):
 
 @pytest.fixture
 def start_server(agent):
-    """Return a function that starts a server whose PID file is an hour older than the process."""
+    """Return a function that starts a server whose PID file is older than the process, by default by an hour."""
     started = []
 
-    def start(kind):
+    def start(kind, age=3600):
         server = subprocess.Popen([sys.executable, "-c", f"import os, signal; {SERVERS[kind]}"], stdout=subprocess.PIPE)
         started.append(server)
         server.stdout.readline()
-        (agent.dir / "server.pid").write_text(f"{server.pid}\n")
-        os.utime(agent.dir / "server.pid", (time.time() - 3600,) * 2)
+        (agent.dir / "new.pid").write_text(f"{server.pid}\n")
+        os.utime(agent.dir / "new.pid", (time.time() - age,) * 2)
+        (agent.dir / "new.pid").rename(agent.dir / "server.pid")
         return server
 
     yield start
@@ -64,11 +67,35 @@ def test_stale_file_does_not_end_a_stranger(agent, start_server):
     assert stranger.poll() is None
 
 
-@pytest.mark.parametrize(("kind", "name", "code"), [("handler", "HUP", 7), ("sigwait", "HUP", 7), ("no handler", "TERM", -15)])
-def test_server_gets_its_signal_after_a_step_of_the_clock(agent, start_server, kind, name, code):
+@pytest.mark.parametrize(("name", "kind"), [("TERM", "no handler"), ("KILL", "handler")])
+def test_newer_process_is_told_to_exit_only_after_its_file_is_touched(agent, start_server, name, kind):
+    process = start_server(kind)
+    launch(agent, name).wait_log(f"process {process.pid} is newer than the file")
+    assert process.poll() is None
+    (agent.dir / "server.pid").touch()
+    assert process.wait(60) == -signal.Signals[f"SIG{name}"]
+
+
+@pytest.mark.parametrize("kind", ["handler", "sigwait"])
+def test_server_gets_a_handled_signal_after_a_step_of_the_clock(agent, start_server, kind):
     server = start_server(kind)
-    launch(agent, name)
-    assert server.wait(60) == code
+    launch(agent)
+    assert server.wait(60) == 7
+
+
+@pytest.mark.parametrize(("offsets", "restarts"), [([86400], False), ([-3600, 0], True)], ids=["forward", "back, forward and a restart"])
+def test_server_gets_term_after_a_step_that_the_agent_has_seen(scratch, agent, start_server, offsets, restarts):
+    """The server wrote its file before the last step."""
+    clock = FakeClock(SimpleNamespace(scratch=scratch, agent=agent))
+    agent.env |= clock.env
+    launch(agent, "TERM").wait_log("No such file")
+    for count, offset in enumerate(offsets, 1):
+        clock.set(offset)
+        wait_until("the step to be noticed", lambda count=count: agent.log().count("the wall clock jumped") == count)
+    if restarts:
+        agent.stop()
+        agent.launch()
+    assert start_server("no handler", age=-min(0, *offsets)).wait(60) == -signal.SIGTERM
 
 
 @pytest.mark.parametrize("target", ["agent itself", "agent's helper"])
