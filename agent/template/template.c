@@ -74,6 +74,8 @@ static void note_call(struct template *t, const struct node *function, struct no
         *c = (struct template_call){
                 .function = function->function->name, .literals = literals, .all_literal = len == args_len && !piped};
         c->is_denied = tree_is_denied(t, c->function);
+        if (strcmp(c->function, "writeToFile") == 0 && args_len + piped == 6 && args[4]->kind == NODE_STRING)
+                c->flags = copy_text(t->arena, args[4]->text.p, args[4]->text.len).p;
         tree_seek(t, &t->calls_cursor, function->from, &c->line, &c->column);
 }
 

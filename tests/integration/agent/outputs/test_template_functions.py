@@ -1,4 +1,4 @@
-"""Template functions that depend on the world outside the template: file, optionalSecret and pkiCert."""
+"""Template functions that depend on the world outside the template: file, writeToFile, optionalSecret and pkiCert."""
 
 import os
 import re
@@ -62,6 +62,27 @@ def configure(agent, contents, keys="", top=""):
 
 def wait_for_output(agent, text):
     agent.process.wait_for(f"the output {text!r}", lambda: agent.read("out") == text)
+
+
+# --- writeToFile ---
+
+
+def test_preserve_on_empty_keeps_only_a_file_that_would_be_emptied(agent):
+    cases = {"kept": ("preserve_on_empty", "", "old"), "kept-too": ("newline,preserve_on_empty", "", "old"),
+             "replaced": ("preserve_on_empty", "new", "new"), "emptied": ("", "", ""), "created": ("preserve_on_empty", "", "")}
+    for name in cases.keys() - {"created"}:
+        (agent.dir / name).write_text("old")
+    configure(agent, "".join(f"{{{{ `{content}` | writeToFile `@/{name}` `` `` `0600` `{flags}` }}}}"
+                             for name, (flags, content, _) in cases.items()))
+    assert agent.run("-exit-after-auth") == 0 and "unknown flag" not in agent.log()
+    assert {name: (agent.dir / name).read_text() for name in cases} == {name: case[2] for name, case in cases.items()}
+
+
+def test_unknown_flag_of_write_to_file_gives_a_warning(agent):
+    configure(agent, "{{ `x` | writeToFile (print `@/a`) `` `` `0600` `newline, apend` }}"
+                     "{{ writeToFile `@/b` `` `` `0600` `sync` `x` }}{{ writeToFile `@/c` `` `` `0600` `content` }}")
+    checked = agent.check()
+    assert checked.returncode == 0 and re.findall(r'unknown flag "(.*?)"', checked.stdout) == ["apend", "sync"]
 
 
 # --- file ---
