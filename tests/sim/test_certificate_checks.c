@@ -379,6 +379,39 @@ static void certificate_of_a_revoked_root_stays_until_rotate(void **state)
         (void)state;
 }
 
+/* Vault has no record under the serial number of a root that the mount has not generated. */
+static unsigned import_root(void)
+{
+        pki.default_issuer = world_pki_add_root();
+        assert_int_equal(pki.default_issuer, 2);
+        world_at("pki/cert/72")->status = 404;
+        return pki.default_issuer;
+}
+
+static void revocation_of_an_imported_root_is_reported(void **state)
+{
+        unsigned root = import_root();
+
+        configure(VERIFIED_LEAF);
+        world_run_for(100);
+        assert_string_equal(health(), "ok");
+        pki.issuer[root].is_revoked = true;
+        assert_health_becomes("degraded");
+        assert_file("out", "01");
+        (void)state;
+}
+
+static void imported_root_that_the_policy_hides_does_not_stop_the_lookups(void **state)
+{
+        (void)import_root();
+        world_at("pki/issuer/2")->status = 403;
+        configure(VERIFIED_LEAF);
+        world_run_for(100);
+        assert_string_equal(health(), "ok");
+        assert_revocation_is_noticed_within(11);
+        (void)state;
+}
+
 static void certificate_that_is_revoked_after_its_root_is_replaced(void **)
 {
         unsigned root = pki.default_issuer = world_pki_add_root();
@@ -444,6 +477,8 @@ int main(void)
                 world_test(certificate_of_a_revoked_intermediate_is_replaced),
                 world_test(revoked_issuer_is_also_noticed_long_after_a_restart),
                 world_test(certificate_of_a_revoked_root_stays_until_rotate),
+                world_test(revocation_of_an_imported_root_is_reported),
+                world_test(imported_root_that_the_policy_hides_does_not_stop_the_lookups),
                 world_test(certificate_that_is_revoked_after_its_root_is_replaced),
                 world_test(deferred_read_of_the_issuer_does_not_stop_the_lookups),
                 world_test(deleted_issuer_keeps_its_certificate),
