@@ -12,6 +12,7 @@ from types import SimpleNamespace
 import pytest
 from daemons import Agent
 from fake_clock import FakeClock
+from oracle import no_sanitizer
 from servers import wait_until
 from vault import FakeVault
 
@@ -83,7 +84,8 @@ def test_server_gets_a_handled_signal_after_a_step_of_the_clock(agent, start_ser
     assert server.wait(60) == 7
 
 
-@pytest.mark.parametrize(("offsets", "restarts"), [([86400], False), ([-3600, 0], True)], ids=["forward", "back, forward and a restart"])
+@no_sanitizer("a sanitizer's runtime must be the first library of a process")
+@pytest.mark.parametrize(("offsets", "restarts"), [([86400], False), ([-3600, 0], True)], ids=["forward", "back, forward, restart"])
 def test_server_gets_term_after_a_step_that_the_agent_has_seen(scratch, agent, start_server, offsets, restarts):
     """The server wrote its file before the last step."""
     clock = FakeClock(SimpleNamespace(scratch=scratch, agent=agent))
