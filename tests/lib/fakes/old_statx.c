@@ -3,6 +3,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name): the C library uses reserved names. */
 int statx(int directory, const char *path, int flags, unsigned mask, struct statx *ret)
 {
         if (syscall(SYS_statx, directory, path, flags, mask, ret) < 0)
