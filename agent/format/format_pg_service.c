@@ -48,23 +48,29 @@ static const char *find_problem(const char *keyword, const char *text, size_t le
         return NULL;
 }
 
-static int add_parameter(struct json_text data, const struct parameter *p, struct secret *out, char **ret_error)
+static int add_parameter(struct json_text data, const struct format_settings *settings, const struct parameter *p,
+                         struct secret *out, char **ret_error)
 {
+        cleanup_free char *other = NULL;
         cleanup_secret struct secret *text = NULL;
         struct json_text value;
         const char *field = find_field(data, p, &value), *problem;
 
-        if (!field && p->required)
-                return format_refuse(ret_error, mem_printf("the secret has no %s; use format = \"json\"", p->keyword));
+        if (!field && p->required) {
+                other = format_alternative(settings, "json");
+                return format_refuse(ret_error, mem_printf("the secret has no %s; use %s", p->keyword, other));
+        }
         if (!field)
                 return 0;
         text = env_text_value(value);
         problem = find_problem(p->keyword, secret_bytes(text), secret_len(text));
-        if (problem)
+        if (problem) {
+                other = format_alternative(settings, "env");
                 return format_refuse(ret_error,
                                      mem_printf("the value of %s %s, which libpq cannot read from a service file; "
-                                                "change the value or use format = \"env\"",
-                                                field, problem));
+                                                "change the value or use %s",
+                                                field, problem, other));
+        }
         (void)secret_append_str(out, p->keyword);
         (void)secret_append_str(out, "=");
         (void)secret_append(out, secret_bytes(text), secret_len(text));
@@ -76,10 +82,9 @@ static int build(struct json_text data, const struct format_settings *settings, 
 {
         cleanup_secret struct secret *out = secret_new(FORMAT_TEXT_MAX);
 
-        (void)settings;
         (void)secret_append_str(out, "[leasekeeper]\n");
         for (size_t i = 0; i < array_len(parameters); i++) {
-                int r = add_parameter(data, &parameters[i], out, ret_error);
+                int r = add_parameter(data, settings, &parameters[i], out, ret_error);
 
                 if (r < 0)
                         return r;
