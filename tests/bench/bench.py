@@ -2,7 +2,7 @@
 
 bench.py [app] [agent] [templates] [certificates] [fetch] [delivery] [consumers] [newcomers] [rotation] [proxy] [python] [java]
          [go] [restarts] [recovery] [relay] [image] [previous] [instructions] [wait] [cost] [commands] [leases] [reload]
-         [latency]
+         [latency] [exec]
                            runs these parts, or all if none is named
 BENCH_QUICK=1              one short round: to see that it works, not to believe the figures
 BENCH_ROUNDS=5 BENCH_SECONDS=3    what they say; the proxy's throughput has at least
@@ -36,6 +36,7 @@ import command_bench
 import consumer_bench
 import cost_bench
 import delivery_bench
+import exec_bench
 import fetch_bench
 import go_bench
 import growth_bench
@@ -118,7 +119,8 @@ MODULES = {"agent": agent_bench, "templates": template_bench, "certificates": ce
            "rotation": growth_bench.ROTATION, "proxy": proxy_bench, "python": python_bench, "java": java_bench, "go": go_bench,
            "restarts": restart_bench, "recovery": recovery_bench, "relay": relay_bench, "image": image_bench,
            "previous": previous_bench, "instructions": instruction_bench, "wait": wait_bench.PART, "cost": cost_bench.PART,
-           "commands": command_bench, "leases": old_lease_bench.PART, "reload": reload_bench.PART, "latency": latency_bench}
+           "commands": command_bench, "leases": old_lease_bench.PART, "reload": reload_bench.PART, "latency": latency_bench,
+           "exec": exec_bench}
 PARTS = {"app": app, **{name: functools.partial(measure_part, name, module) for name, module in MODULES.items()}}
 
 
