@@ -17,9 +17,11 @@ from traffic import Traffic
 pytestmark = for_rows("PowerDNS")
 
 PAGE = "docs/RUNNING.md"
-SCRIPT = code_of(PAGE, "#!/bin/sh")
-JOB = code_of(PAGE, "leasekeeper exec -keep")
-SERVICE = code_of(PAGE, "leasekeeper exec -on-change")
+JOB = code_of(PAGE, "leasekeeper exec -start-timeout")
+SERVER = code_of(PAGE, "leasekeeper exec -relay")
+WITH_FILE = code_of(PAGE, "leasekeeper exec -file CONF=")
+FILE_OPTION = re.search(r"-file \S+", WITH_FILE)[0]
+POWERDNS = code_of(PAGE, "sh -c 'exec pdns_server")
 LOCKED = "Previous controlsocket"
 # The zone's TXT record is the name of the database user who reads it.
 ZONE = """
@@ -34,10 +36,15 @@ RECORD_TYPE_TXT = 16
 TXT_QUERY = struct.pack(">6H", 1, 0, 1, 0, 0, 0) + b"\x07example\x03org\x00" + struct.pack(">2H", RECORD_TYPE_TXT, 1)
 
 
+def with_file(command, program=POWERDNS):
+    """Return a command of the page with -file in place of -env, as the page says."""
+    return f"{command.partition(' -env ')[0]} {FILE_OPTION} -- {program}"
+
+
 def command_for(program):
-    """Return the page's command for a service, with the options of the table's row for this kind of program."""
+    """Return the page's command for a server, with the options of the table's row for this kind of program."""
     (options,) = re.findall(rf"^\| {program}[^|]*\|([^|]*)\|", section_of(PAGE, "run twice"), re.M)
-    return SERVICE.replace("-on-change restart", code_in(options, "-"))
+    return with_file(re.sub(r"-relay \S+ -overlap \S+", code_in(options, "-"), SERVER))
 
 
 def user_in(text):
@@ -54,25 +61,27 @@ class PowerDns(Client):
         pool.sql(f"SET ROLE {pool.database}_owner; {schema}; {ZONE}")
         super().__init__(programs, pool, ALLOW)
 
-    def launch(self):
-        server = f'{self.prefix}/usr/sbin/pdns_server --config-dir=server --webserver-port="${{PORT:-{self.port}}}"'
-        return self.start("server", self.command, server)
+    def other_blocks(self):
+        return code_of(PAGE, 'secret "job"').replace("database/creds/notes", self.pool.path)
 
-    def start(self, name, command, program):
-        """Write NAME/pdns.conf, and start a command of the page. The page's script gets PowerDNS's keys, and runs `program`."""
+    def launch(self):
+        port = f'--webserver-port="${{PORT:-{self.port}}}"'
+        return self.start("server", self.command.replace("pdns_server", f"pdns_server {port}"), "db")
+
+    def start(self, name, command, secret):
+        """Write NAME/pdns.conf with the page's placeholders for that secret, and start a command of the page."""
         runtime = self.programs.directory(name, self.ids.app, 0o700)
         (modules,) = self.prefix.glob("usr/lib/*/pdns")
         settings = {
-            "include-dir": runtime, "socket-dir": runtime, "module-dir": modules, "launch": "gpgsql",
+            "socket-dir": runtime, "module-dir": modules, "launch": "gpgsql",
             "gpgsql-host": self.pool.host, "gpgsql-port": self.pool.port, "gpgsql-dbname": self.pool.database,
             "local-address": "127.0.0.1", "local-port": self.dns_port,
             "api": "yes", "api-key": "test", "webserver-address": "127.0.0.1",
             "cache-ttl": 0, "query-cache-ttl": 0, "disable-syslog": "yes", "security-poll-suffix": ""}
-        self.write(f"{name}/pdns.conf", "".join(f"{key}={value}\n" for key, value in settings.items()))
-        script = replace_all(SCRIPT, {"user=": "gpgsql-user=", "password=": "gpgsql-password=", "/run/myapp": runtime,
-                                      'server --port "$PORT"': program})
-        self.write(f"bin/{name}", script).chmod(0o755)
-        return self.start_command(name, replace_all(command, {"/opt/myapp": name, "8000": self.port}), self.home / "bin")
+        login = replace_all(code_of(PAGE, "user="), {"user=": "gpgsql-user=", "password=": "gpgsql-password=", "{db.": f"{{{secret}."})
+        source = self.write(f"{name}/pdns.conf", login + "".join(f"{key}={value}\n" for key, value in settings.items()))
+        command = replace_all(command, {"/etc/myapp/app.conf": source, ":8000": f":{self.port}"})
+        return self.start_command(name, command, f"{self.prefix}/usr/sbin:{self.prefix}/usr/bin")
 
     def request(self):
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
@@ -121,7 +130,7 @@ def test_relay_fails_no_request_to_the_api(programs, pg_pool):
 
 
 def test_overlap_meets_the_lock_and_keeps_the_old_process(programs, pg_pool):
-    server = PowerDns(programs, pg_pool, command_for("A server that can run twice"))
+    server = PowerDns(programs, pg_pool, with_file(SERVER))
     old = server.request()
     with Traffic(server.request) as traffic:
         pg_pool.request_rotation()
@@ -131,15 +140,17 @@ def test_overlap_meets_the_lock_and_keeps_the_old_process(programs, pg_pool):
     traffic.assert_no_failure()
 
 
-def test_job_runs_once_as_its_first_user(programs, pg_pool):
-    server = PowerDns(programs, pg_pool, SERVICE)
+def test_job_runs_once_as_a_user_of_its_own(programs, pg_pool):
+    server = PowerDns(programs, pg_pool, command_for("A service that uses UDP"))
     (old,) = pg_pool.users()
-    list_zone = f"{server.prefix}/usr/bin/pdnsutil --config-dir=job list-zone example.org"
-    job = server.start("job", JOB, f"sh -c 'echo started; until [ -e go ]; do sleep 0.1; done; {list_zone}'")
+    script = 'echo started; until [ -e go ]; do sleep 0.1; done; pdnsutil --config-dir="${CONF%/*}" list-zone example.org'
+    job = server.start("job", with_file(JOB, f"sh -c '{script}'"), "job")
     job.wait_for("the job to start", lambda: "started" in job.log_text())
+    (own,) = pg_pool.users() - {old}
     pg_pool.request_rotation()
     wait_until("the server to switch", lambda: server.resolve() not in (None, old))
     server.write("go", "")
     wait_until("the job to exit", lambda: not job.running())
     assert job.stop() == 0
-    assert (job.log_text().count("started"), user_in(job.log_text())) == (1, old)
+    assert (job.log_text().count("started"), user_in(job.log_text())) == (1, own)
+    wait_until("the job's user to be dropped", lambda: own not in pg_pool.users())
