@@ -357,7 +357,7 @@ static void pkcs12_files_open_with_their_password(void **state)
         assert_non_null(made);
         mem_free(say("printf %s \"a \\\"b\\\" 'c'\" > right"));
         key = say("openssl pkcs12 -in file -passin file:right -nocerts -nodes | openssl pkey | cmp - key.pem");
-        certs = say("openssl pkcs12 -in file -passin file:right -nokeys | sed -n '/BEGIN/,/END/p'");
+        certs = say("openssl pkcs12 -in file -passin file:right -nokeys | sed -n '/-BEGIN/,/-END/p'");
         expected = say("cat cert.pem ca.pem");
         assert_string_equal(certs, expected);
         mem_free(say("! openssl pkcs12 -in file -passin pass:wrong -nokeys 2>&1"));
@@ -426,7 +426,7 @@ static void truststore_holds_the_bundle(void **state)
         (void)state;
         assert_non_null(made);
         write_file("file", secret_bytes(file), secret_len(file));
-        read = say("openssl pkcs12 -in file -nomacver -passin pass: -nokeys | sed -n '/BEGIN/,/END/p'");
+        read = say("openssl pkcs12 -in file -nomacver -passin pass: -nokeys | sed -n '/-BEGIN/,/-END/p'");
         assert_string_equal(read, pems);
         assert_refused(&format_truststore, &none, "{\"certificate\":\"\"}", "not a trust bundle");
         assert_refused(&format_truststore, &none, "{\"ca_cert\":\"x\"}", "cannot be created");
