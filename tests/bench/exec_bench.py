@@ -28,8 +28,9 @@ COUNTS = (100, 1000, 10000)
 
 def time_command(socket: str, *options: str) -> dict[str, float]:
     """The CPU time is that of exec, the reaper and the program. It includes the removal of the files."""
+    words = command(socket, "exec", *options, "--", "date", "+%s.%N")
     began = time.time()
-    with subprocess.Popen(command(socket, "exec", *options, "--", "date", "+%s.%N"), env=base_env(), stdout=subprocess.PIPE) as process:
+    with subprocess.Popen(words, env=base_env(), stdout=subprocess.PIPE) as process:
         assert process.stdout
         output = process.stdout.read()
         _, status, usage = os.wait4(process.pid, 0)
