@@ -1,0 +1,16 @@
+/* agent/ctl/exec/ctl_exec_outage.h: finds out whether a program that is stopping has closed a port on which it still has a client. */
+#ifndef AGENT_CTL_EXEC_OUTAGE_H
+#define AGENT_CTL_EXEC_OUTAGE_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+/* The TCP ports and UNIX sockets on which a process and its descendants were listening. */
+struct exec_outage;
+
+struct exec_outage *exec_outage_new(pid_t root);             /* new; NULL if /proc shows no such socket */
+struct exec_outage *exec_outage_free(struct exec_outage *o); /* takes and returns NULL */
+/* Whether they have closed one of those sockets since, and still have a client from outside there. It takes NULL. */
+bool exec_outage_has_begun(const struct exec_outage *o);
+
+#endif
