@@ -692,6 +692,94 @@ static void shutdown_saves_the_acknowledgements_of_many_consumers(void **state)
         assert_false(first_lease_lives());
 }
 
+/* --- commands that have exited --- */
+
+static void run_commands(unsigned first, unsigned end, bool do_finish)
+{
+        for (unsigned i = first; i < end; i++) {
+                cleanup_free char *id = mem_printf("exec-true-%08x", i);
+
+                acknowledge(id);
+                if (do_finish)
+                        store_note_finished(world_store(), db(), UID, id);
+        }
+        world_run_for(2);
+}
+
+/* The rest of the state has times, whose length varies. */
+static size_t saved_readers_len(void)
+{
+        cleanup_free char *saved = world_read("state/secret-db.json");
+        cleanup_json json_t *top = json_loads(saved, 0, NULL);
+        const json_t *readers = json_object_get(json_object_get(top, "content"), "readers");
+
+        assert_non_null(readers);
+        return json_dumpb(readers, NULL, 0, JSON_COMPACT);
+}
+
+static void finished_commands_leave_nothing_behind(void **state)
+{
+        cleanup_json json_t *holders = NULL;
+        size_t len;
+
+        (void)state;
+        start("");
+        run_commands(0, 10, true);
+        len = saved_readers_len();
+        run_commands(10, 10000, true);
+        holders = store_holders(db(), store_current(db())->number);
+        assert_int_equal(saved_readers_len(), len);
+        assert_int_equal(json_array_size(holders), 0);
+        assert_int_equal(store_consumers(world_store()), 0);
+}
+
+static void rule_3_lease_of_a_finished_job_has_only_its_grace_period(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("");
+        old = acknowledge("exec-job");
+        rotate();
+        assert_null(keep_for("exec-job", old, 120));
+        store_note_finished(world_store(), db(), UID, "exec-job");
+        world_run_for(29);
+        assert_true(first_lease_lives());
+        world_run_for(2);
+        assert_false(first_lease_lives());
+}
+
+static void rule_3_finished_job_leaves_the_hold_of_another(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("grace = \"1s\"");
+        old = acknowledge("exec-short");
+        acknowledge("exec-long");
+        assert_null(keep("exec-short", old));
+        assert_null(keep("exec-long", old));
+        rotate();
+        store_note_finished(world_store(), db(), UID, "exec-short");
+        world_run_for(50);
+        assert_true(first_lease_lives());
+}
+
+/* The job is the longest silent, as after a restart of the agent, and the table is still full when it returns. */
+static void rule_3_evicted_job_can_keep_its_version(void **state)
+{
+        uint64_t old;
+
+        (void)state;
+        start("");
+        store_limit_consumers(world_store(), 8);
+        old = acknowledge("exec-job");
+        rotate();
+        run_commands(0, 8, false);
+        assert_null(keep_for("exec-job", old, 300));
+        assert_true(first_lease_lives());
+}
+
 int main(void)
 {
         const struct CMUnitTest tests[] = {
@@ -754,6 +842,12 @@ int main(void)
                 cmocka_unit_test_setup_teardown(unsaved_consumer_is_an_unnamed_reader_to_older_releases, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(shutdown_saves_new_consumers_by_name, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(finished_commands_leave_nothing_behind, world_setup, world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_lease_of_a_finished_job_has_only_its_grace_period, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_finished_job_leaves_the_hold_of_another, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_evicted_job_can_keep_its_version, world_setup, world_teardown),
         };
 
         return cmocka_run_group_tests(tests, NULL, NULL);

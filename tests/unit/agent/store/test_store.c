@@ -358,7 +358,8 @@ static void the_silent_make_room_and_keep_their_grace(void **state)
         assert_int_equal(store_consumers(st), 64);
         assert_int_equal(store_ack(st, info, 1000, "stays", store_current(info)->number), 0);
         assert_int_equal(store_ack(st, info, 1000, "host-999", store_current(info)->number), 0);
-        assert_int_equal(store_ack(st, s, 1000, "first", 1), 1);
+        assert_int_equal(store_ack(st, s, 1000, "first", 1), 0); /* Its word counts, and it gets a place again. */
+        assert_int_equal(store_consumers(st), 64);
         /* whoever "first" was: it may hold version 1 still */
         assert_true(store_read_unnamed(s, 1));
         publish(st, s, "l2");
