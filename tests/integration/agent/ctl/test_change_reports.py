@@ -101,8 +101,10 @@ def test_restart_names_only_the_changed_secret(site):
     site.change("mail", p="VALUE2")
     site.agent.wait_file("seen", 5)
     line = "leasekeeper: secrets have changed; restarting sh"
-    assert both.log_text().splitlines() == [f"{line} (changed: db)", f"{line} (changed: mail)"]
-    assert one.log_text().splitlines() == [line]
+    death = ("leasekeeper: sh was terminated by the restart signal; "
+             "if it finishes its work only on another signal, name that one in -restart-signal")
+    assert both.log_text().splitlines() == [f"{line} (changed: db)", death, f"{line} (changed: mail)"]
+    assert one.log_text().splitlines() == [line, death]
     assert "VALUE" not in site.reports()
 
 

@@ -55,7 +55,7 @@ def test_dump_survives_rotations_and_an_agent_restart(pg_pool):
         newest = start_rotation(pg_pool)
         wait_for_users(pg_pool, old, newest)  # The second user is dropped after a whole grace period.
         assert_completes(job)
-    wait_until("the hold of 60 s and the grace period to end", lambda: pg_pool.users() == {newest}, 130, 1)
+    wait_until("the grace period to end", lambda: pg_pool.users() == {newest})
 
 
 @pytest.mark.slow

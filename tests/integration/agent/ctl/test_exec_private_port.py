@@ -61,3 +61,20 @@ def test_open_port_is_reported_once_under_a_system_call_filter(service):
     assert start(service, "0.0.0.0", prefix=("/usr/bin/python3", "-c", FILTER))[1] == ""
     service.process.wait_for("a further check", lambda: service.checks(0) >= 3)
     assert service.process.log_text().count(NOTE) == 1
+
+
+def test_health_reports_an_open_port_until_a_process_has_none(service):
+    def is_reported():
+        return NOTE in service.stand.agent.ask("GET", "health").text
+
+    (service.dir / "address").write_text("0.0.0.0")
+    start(service, "$(cat address)", prefix=("/usr/bin/python3", "-c", FILTER))
+    service.process.wait_for("health to report the port", is_reported)
+    service.wait_for_state("degraded")
+    service.stand.agent.stop()
+    service.stand.agent.start()
+    service.process.wait_for("the report to be repeated", is_reported)
+    (service.dir / "address").write_text("127.0.0.1")
+    service.rotate()
+    service.process.wait_for("the report to end", lambda: not is_reported())
+    assert len(service.starts()) == 2 and service.process.running()
