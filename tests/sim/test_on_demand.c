@@ -275,6 +275,34 @@ static void restarts_do_not_use_up_the_mint_budget(void **)
         }
 }
 
+static void interrupted_mints_delay_a_command_only_by_their_back_off(void **)
+{
+        configure(BLOCK(""));
+        world_at(DB)->unusable = true;
+        struct command *c = start_as(1);
+
+        while (world_asked(DB) < 3)
+                run_for(0.1);
+        world_at(DB)->unusable = false;
+        run_for(10);
+        assert_non_null(c->lease);
+}
+
+/* Each of those requests may leave a user in the database. */
+static void mints_that_are_always_interrupted_are_limited(void **)
+{
+        configure(BLOCK(""));
+        world_at(DB)->unusable = true;
+        struct command *c = start_as(1);
+
+        run_for(600);
+        assert_in_range(world_asked(DB), 15, 10 + 600 / 60);
+        world_at(DB)->unusable = false;
+        run_for(61);
+        assert_non_null(c->lease);
+        assert_non_null(start_as(1)->lease);
+}
+
 /* At a shutdown of the host, both get SIGTERM at once, and the state is lost afterwards. */
 static void stop_waits_briefly_for_a_command_that_is_stopping_too(void **)
 {
@@ -451,6 +479,8 @@ int main(void)
                 T(lease_that_arrives_after_its_command_has_gone_is_revoked),
                 T(loop_of_commands_does_not_multiply_the_attempts_on_a_broken_role),
                 T(restarts_do_not_use_up_the_mint_budget),
+                T(interrupted_mints_delay_a_command_only_by_their_back_off),
+                T(mints_that_are_always_interrupted_are_limited),
                 T(stop_waits_briefly_for_a_command_that_is_stopping_too),
                 T(limit_delays_only_the_user_who_has_reached_it),
                 T(suspended_command_keeps_its_lease_across_a_restart_until_keep_limit),

@@ -53,6 +53,15 @@ def test_each_command_has_its_own_user_until_it_exits(site):
     assert "because its command has exited" in site.agent.log()
 
 
+def test_status_and_log_name_the_user_of_a_command(site):
+    site.start(admin(site), site.db())
+    _, user = start_command(site, "running")
+    (name,) = rows(site).keys() - {"admin", "db"}
+    assert {row["name"]: row["username"] for row in rows(site).values() if "username" in row} == {name: user}
+    assert f"{name}: username {user}" in site.succeed("status")
+    assert f"{name}: version {rows(site)[name]['version']}; username {user}" in site.agent.log()
+
+
 @pytest.mark.ci
 def test_command_keeps_its_user_until_an_operator_names_it(site):
     site.start(admin(site))
