@@ -35,6 +35,8 @@ HELD_BACK = [
 ]
 EXPECTED: dict[str, Failure] = {
     "test_app.py::test_the_form_needs_its_token_and_its_cookie": Failure("/#note-", "always redirects to the new note"),
+    "test_change_reports.py::test_restart_names_only_the_changed_secret":
+        Failure("was terminated by the restart signal", "logs once that a program died of the restart signal"),
     "test_child.py::test_the_program_ends_with_the_agent": Failure("assert (3 == 0)", AGENT_STATUS),
     "test_child.py::test_the_program_of_exec_is_started_anew_with_another_login": Failure("ended with [3]", AGENT_STATUS, True),
     "test_closed_files.py::test_owner_that_cannot_be_kept_still_reads_after_later_writes[unprivileged]":
