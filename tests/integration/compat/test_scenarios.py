@@ -81,9 +81,7 @@ class Correction:
 
 
 # Where ours differs from the previous release. Empty this when releases.py gets a new release.
-CORRECTIONS: dict[str, Correction] = {
-    "program_reads_standard_input": Correction(("input is forwarded",), "The program reads the agent's standard input"),
-}
+CORRECTIONS: dict[str, Correction] = {}
 
 
 @dataclasses.dataclass
