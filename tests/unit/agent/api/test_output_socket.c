@@ -594,6 +594,20 @@ static void health_is_for_all(void **state)
         assert_status(live, 200);
 }
 
+static void health_with_names_omits_the_other_secrets(void **state)
+{
+        struct world *w = *state;
+        cleanup_free char *answer = NULL;
+
+        world_add(w, "db", "database/creds/notes", getuid());
+        world_add(w, "tls", "pki/sign/notes", getuid());
+        w->health_status = 503;
+        answer = client_get(w, "/agent/v1/health?name=%ff&name=tls");
+        assert_status(answer, 503);
+        assert_string_equal(answer_body(answer), "{\"status\":\"failing\",\"reasons\":[\"tls: Vault is sealed\","
+                                                 "\"Vault: Vault is sealed\"]}");
+}
+
 static void metrics_show_versions_and_no_secret(void **state)
 {
         struct world *w = *state;
@@ -756,6 +770,7 @@ int main(void)
                 T(rotate_tells_what_and_when),
                 T(refused_reload_names_the_findings),
                 T(health_is_for_all),
+                T(health_with_names_omits_the_other_secrets),
                 T(metrics_show_versions_and_no_secret),
                 T(metrics_tell_the_state_that_health_tells),
                 T(refusals_are_counted_from_zero),

@@ -98,6 +98,30 @@ static void what_only_others_may_read_is_trouble_too(void **state)
         health_of_agent(NULL, "Vault", "it cannot be asked", DETAIL);
 }
 
+static void request_for_names_does_not_reveal_a_secret_that_the_caller_may_not_read(void **)
+{
+        cleanup_json json_t *only = json_pack("{s:b, s:b}", "db", true, "tls", true);
+        struct policy_view view = {.peer = &peer};
+        struct health h = {.view = &view, .only = only};
+        cleanup_free char *lines = NULL;
+
+        tell(&h);
+        lines = lines_of(&h);
+        assert_string_equal(lines, "db: nothing valid\nVault: it cannot be asked\n");
+        policy_view_done(&view);
+}
+
+static void omitted_secret_still_counts_for_the_status(void **)
+{
+        cleanup_json json_t *only = json_pack("{s:b}", "db", true), *reasons = NULL;
+        struct health h = {.tells_all = true, .only = only};
+
+        health_of_secret(&h, &tls, "not written to its file", DETAIL);
+        assert_false(health_is_empty(&h));
+        reasons = health_reasons(&h);
+        assert_int_equal(json_array_size(reasons), 0);
+}
+
 static void twenty_names_are_enough(void **state)
 {
         struct health h = {.tells_all = true};
@@ -129,6 +153,8 @@ int main(void)
                 cmocka_unit_test(readers_hear_of_what_they_may_read_and_no_error_text),
                 cmocka_unit_test(nobody_in_particular_hears_counts),
                 cmocka_unit_test(what_only_others_may_read_is_trouble_too),
+                cmocka_unit_test(request_for_names_does_not_reveal_a_secret_that_the_caller_may_not_read),
+                cmocka_unit_test(omitted_secret_still_counts_for_the_status),
                 cmocka_unit_test(twenty_names_are_enough),
                 cmocka_unit_test(reason_that_is_not_utf8_is_still_shown),
         };
