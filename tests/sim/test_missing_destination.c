@@ -54,6 +54,7 @@ static void pending_command_waits_for_its_deleted_destination(void **state)
         programs['a'].exit_code = 0;
         runs = programs['a'].runs;
         world_at(DB)->denied_tokens = 1;
+        world.policy = "wider";
         world_at("auth/approle/login")->back_s = 3;
         world_start();
         world_run_for(2);
