@@ -107,6 +107,15 @@ def test_cap_is_logged_once_for_each_explicit_grace(scene):
     wait_until("a line for the new value", lambda: caps() == [("db", "20.0")] * 2)
 
 
+def test_rotate_names_a_missing_secret_id_file(scene):
+    agent = scene.agent.configure(secret("db", MINT))
+    agent.write_credentials()
+    (agent.dir / "secret-id").unlink()
+    agent.launch().wait_log("next try in")
+    code, output = leasekeeper(scene, "rotate", "db")
+    assert code == 1 and f"db: waiting for a login (last error: {agent.dir}/secret-id" in output, output
+
+
 def test_relogin_always_warns_of_an_empty_file_but_the_log_only_once(scene):
     agent = scene.start(secret("app", "kv/notes/dbinfo"))
     file, secret_id = agent.dir / "secret-id", agent.read("secret-id")
