@@ -6,6 +6,8 @@
 #include <stdlib.h>
 
 #include "agent/keeper/demand.h"
+#include "agent/store/health.h"
+#include "agent/store/policy.h"
 #include "common/sys/unixsock.h"
 #include "tests/sim/history.h"
 #include "tests/sim/world.h"
@@ -223,6 +225,81 @@ static void loop_of_commands_does_not_multiply_the_attempts_on_a_broken_role(voi
         world_at(DB)->status = 0;
         run_for(600);
         assert_non_null(c->lease);
+        assert_string_equal(health(), "ok");
+}
+
+static void command_keeps_its_lease_when_the_identity_changes(void **)
+{
+        world.token_s = 100;
+        world.other_role_id = "other";
+        configure(BLOCK(""));
+        struct command *c = start_as(1);
+
+        world_file("role-id", "other");
+        run_for(2 * world.lease_s);
+        assert_int_equal(world.logins, 2);
+        assert_true(world_lease_lives(c->lease));
+        finish(c);
+        run_for(5);
+        assert_false(world_lease_lives(c->lease));
+        assert_true(world.token[0].revoked);
+}
+
+static bool health_tells(uid_t uid, const char *text)
+{
+        void *arg;
+        const struct api_control *control = world_control(&arg);
+        struct policy_view view = {.peer = &(struct peer){.uid = uid, .gid = 7, .pidfd = -1}};
+        struct health h = {.view = &view};
+        const char *status;
+
+        (void)control->health(&h, &status, arg);
+        cleanup_json json_t *reasons = health_reasons(&h);
+        cleanup_free char *lines = json_write(reasons, false);
+
+        policy_view_done(&view);
+        return strstr(lines, text) != NULL;
+}
+
+static void only_a_reader_is_told_why_its_command_waits(void **)
+{
+        world_at(DB)->status = 400;
+        world_at(DB)->error = "unknown role";
+        configure(BLOCK("allow { user = \"1\" }"));
+        assert_false(keepers_command_has_ended(own_secret(start_as(1))));
+        assert_true(health_tells(1, "unknown role"));
+        assert_false(health_tells(2, "unknown role"));
+}
+
+static void reader_is_told_why_its_command_waits_while_a_required_secret_is_missing(void **)
+{
+        world_at("kv/any")->status = 403;
+        world_at(DB)->status = 400;
+        world_at(DB)->error = "unknown role";
+        configure(BLOCK("allow { user = \"1\" }"));
+        (void)start_as(1);
+        assert_string_equal(health(), "starting");
+        assert_true(health_tells(1, "unknown role"));
+}
+
+static void response_without_a_lease_ends_every_waiting_command(void **)
+{
+        world_at("kv/plain")->back_s = 5;
+        configure(OTHER "secret \"admin\" {\n path = \"kv/plain\"\n on_demand = true\n}\n");
+        struct command *first = start_as(1), *second = start_as(2);
+
+        assert_false(keepers_command_has_ended(own_secret(first)));
+        run_for(5);
+        assert_true(keepers_command_has_ended(own_secret(first)));
+        assert_true(keepers_command_has_ended(own_secret(second)));
+        assert_non_null(strstr(store_reason(own_secret(second)), "remove on_demand"));
+        finish(first);
+        finish(second);
+        configure(BLOCK(""));
+        struct command *later = start_as(1);
+
+        run_for(RETRY_S);
+        assert_non_null(later->lease);
         assert_string_equal(health(), "ok");
 }
 
@@ -478,6 +555,10 @@ int main(void)
                 T(started_command_gets_no_lease_from_an_agent_without_its_state),
                 T(lease_that_arrives_after_its_command_has_gone_is_revoked),
                 T(loop_of_commands_does_not_multiply_the_attempts_on_a_broken_role),
+                T(command_keeps_its_lease_when_the_identity_changes),
+                T(only_a_reader_is_told_why_its_command_waits),
+                T(reader_is_told_why_its_command_waits_while_a_required_secret_is_missing),
+                T(response_without_a_lease_ends_every_waiting_command),
                 T(restarts_do_not_use_up_the_mint_budget),
                 T(interrupted_mints_delay_a_command_only_by_their_back_off),
                 T(mints_that_are_always_interrupted_are_limited),
