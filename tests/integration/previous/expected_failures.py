@@ -18,7 +18,16 @@ class Failure:
     is_in_teardown: bool = False
 
 
-EXPECTED: dict[str, Failure] = {}
+EXPECTED: dict[str, Failure] = {
+    "test_change_reports.py::test_restart_names_only_the_changed_secret":
+        Failure("was terminated by the restart signal", "logs once that a program died of the restart signal"),
+    "test_closed_files.py::test_strict_health_fails_until_a_closed_file_is_read_or_has_perms":
+        Failure("assert (0 == 1)", "no longer waits for a closed file to be read"),
+    "test_file_acls.py::test_file_that_is_given_away_admits_nobody_new[cap_chown]":
+        Failure("{PosixPath(", "on a container's volume too"),
+    "test_signal_hooks.py::test_server_gets_its_signal_after_a_step_of_the_clock[no handler-TERM--15]":
+        Failure("TimeoutExpired", "newer than its PID file"),
+}
 # Tests that must not run at all, such as one whose command line would now contact any agent on the host.
 NOT_RUN: set[str] = set()
 
