@@ -29,6 +29,19 @@ def rotate(scenario: Scenario, old: str, pool: Pool) -> None:
 
 
 @with_library
+def test_loop_that_serves_no_requests_continues_with_the_new_user(scenario: Scenario) -> None:
+    """Pool rule 2. Django leaves such a thread its connection, whereas the other pools replace it while it is idle."""
+    pool = scenario.start_agent().open(size=1, requests="no")
+    old = pool.user()
+    scenario.publish()
+    wait_for_the_switch(scenario)
+    scenario.end_sessions(old)
+    wait_until("the session to end", lambda: old not in scenario.connected_users())
+    assert pool.user() != old
+    scenario.wait_until_retired()
+
+
+@with_library
 def test_leader_gets_one_error_when_its_session_ends(scenario: Scenario) -> None:
     scenario.start_agent()
     leader = scenario.open(size=2)

@@ -159,6 +159,7 @@ class Django(Pool):
             django.conf.settings.configure(LOGGING_CONFIG=None)
             django.setup()
         self.alias, self.connections, self.has_pool = settings["name"], django.db.connections, mode == "pool"
+        self.serves_requests = settings.get("requests") != "no"
         database = {
             "ENGINE": f"leasekeeper.django.{settings['server']}", "NAME": settings["database"],
             "HOST": settings.get("db_socket", hosts(settings, "{host}")), "PORT": settings["port"],
@@ -177,6 +178,9 @@ class Django(Pool):
             return run_on_cursor(connection.connection if self.is_raw else connection, sql)
 
         connection = self.connections[self.alias]
+        if not self.serves_requests:
+            yield execute
+            return
         connection.close_if_unusable_or_obsolete()  # The signals request_started and request_finished call this.
         try:
             with transaction.atomic(self.alias):
