@@ -50,6 +50,14 @@ TRIAL = ROTATE_AND_WAIT.partition(" &&\n")[0]  # for tests that watch the applic
 (UPGRADE,) = blocks("Restarts and upgrades")
 
 
+def dump_with_job(content):
+    """Return a Compose file in which `job` inherits from `app`, as in the generated one. Loading a file resolves its `<<`."""
+    services = content["services"]
+    own = {key: services["job"][key] for key in ("profiles", "entrypoint", "command", "group_add", "restart")}
+    text = yaml.safe_dump(content | {"services": services | {"job": {"INHERITS": services["app"], **own}}})
+    return text.replace("INHERITS:", "<<:")
+
+
 def application_image(name):
     return f"localhost/leasekeeper-test/{name}"
 
@@ -157,7 +165,7 @@ class Project(Stack):
         content = yaml.safe_load(file.read_text())
         edited = content["services"][service] | changes
         content["services"][service] = {key: value for key, value in edited.items() if value is not None}
-        file.write_text(yaml.safe_dump(content))
+        file.write_text(dump_with_job(content))
 
     def follow_the_page(self, changes):
         self.create()
@@ -213,7 +221,7 @@ class Gunicorn(Project):
         app["volumes"].append(".:/code")
         copied = re.findall(r"`(\w+)`", re.search(r"Copy the services (.*) and the top-level", PAGE)[1])
         services = {"app": app} | {name: example["services"][name] for name in copied}
-        (self.directory / "compose.yaml").write_text(yaml.safe_dump({"services": services, "volumes": example["volumes"]}))
+        (self.directory / "compose.yaml").write_text(dump_with_job({"services": services, "volumes": example["volumes"]}))
         self.join_servers()
         self.type("chmod -R a+rX .")
         self.type(START)

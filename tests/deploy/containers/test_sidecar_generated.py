@@ -2,13 +2,16 @@
 
 import concurrent.futures
 import contextlib
+import re
 import shlex
 
 import pytest
 
 from box import wait_until
+from manual import code_of, replace_all
 from sidecar_project import ROTATE_AND_WAIT, START, TRIAL, Project, blocks, new_project, running_servers, sql, wait_until_dropped
 
+CLIENT = "/opt/leasekeeper/leasekeeper"
 # The job runs until the test adds a row to the table `finish`.
 JOB = shlex.quote("""
 import time
@@ -16,6 +19,10 @@ from app import execute
 execute('INSERT INTO copies VALUES (CURRENT_USER())')
 while not execute('SELECT * FROM finish'): time.sleep(0.2)
 execute('INSERT INTO copies VALUES (CURRENT_USER())')
+""")
+SHOW_SETTINGS = shlex.quote("""
+from os import environ
+print(environ["DATABASE_URL"], open(environ["DB_PASSWORD_FILE"]).read() == environ["DB_PASSWORD"])
 """)
 
 
@@ -37,9 +44,13 @@ class Graceful(Worker):
     application = "graceful"
 
 
+class Wrapped(Worker):
+    application = "wrapped"
+
+
 @pytest.fixture(scope="module")
 def servers(images, tmp_path_factory):
-    with running_servers(images, ["server", "worker", "graceful"], tmp_path_factory.mktemp("servers")) as servers:
+    with running_servers(images, ["server", "worker", "graceful", "wrapped"], tmp_path_factory.mktemp("servers")) as servers:
         yield servers
 
 
@@ -108,6 +119,28 @@ def test_a_job_in_the_image_of_a_server_runs_once_without_an_option(start):
     check_job_runs_once(start(Server), f"docker compose run --rm -T app python3 -c {JOB}")
 
 
-def test_a_job_in_the_image_of_a_worker_runs_once_with_the_command_of_the_page(start):
-    (command,) = blocks("A one-off job")
-    check_job_runs_once(start(Worker), command.replace("migrate.py", f"-c {JOB}"))
+def test_the_job_of_the_page_has_the_entry_point_and_settings_of_the_image_and_a_user_of_its_own(start):
+    project, (command,) = start(Wrapped), blocks("A one-off job")
+    assert "job" not in project.type("docker compose ps --all")
+    assert "permission denied" in project.try_exec("app", CLIENT, "exec", "-env-all", "job", "--", "true").stderr
+    file = project.directory / "compose.yaml"
+    settings = "    environment: {DB_HOST: db, DB_PASSWORD_FILE: /run/app/db/password}\n    read_only: true\n"
+    file_option = code_of("docs/CONTAINERS.md", "-file, ").replace("{db.", "{job.")
+    file.write_text(replace_all(file.read_text(), {"&app\n": f"&app\n{settings}", "5m, ": f"5m, {file_option}, "}))
+
+    def run_job(arguments):
+        return project.type(command.replace("migrate.py", arguments))
+
+    server_user = project.user()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        job = pool.submit(run_job, f"-c {JOB}")
+        try:
+            wait_until("the job to start", lambda: job.done() or sql("SELECT * FROM myapp.copies"))
+            check_rotation(project)
+        finally:
+            sql("INSERT INTO myapp.finish VALUES ('now')")
+        job.result()
+    first, last = sql("SELECT * FROM myapp.copies")
+    assert first == last != f"{server_user}@%"
+    wait_until_dropped(first.removesuffix("@%"))
+    assert re.search(r"^mysql://v-\S+@db/myapp True$", run_job(f"-c {SHOW_SETTINGS}"), re.M)

@@ -1,6 +1,5 @@
 """The variations of the sidecar in docs/CONTAINERS.md, with Redmine, gunicorn and mysqld_exporter."""
 
-import concurrent.futures
 import contextlib
 import itertools
 import re
@@ -9,7 +8,7 @@ import pytest
 import yaml
 
 from box import wait_until
-from manual import code_of
+from manual import code_of, replace_all
 from servers import Failed
 from sidecar_project import (
     ROTATE_AND_WAIT,
@@ -128,25 +127,6 @@ def test_the_role_refuses_objects_that_have_a_definer(gunicorn):
             gunicorn.migrate(statement)
 
 
-def test_a_one_off_job_runs_once_and_keeps_its_user(gunicorn):
-    old = gunicorn.user()
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        insert = "execute('INSERT INTO copies VALUES (CURRENT_USER())')"
-        job = pool.submit(gunicorn.run_job, f"{insert}\nwhile not os.path.exists('finish'): time.sleep(0.2)\n{insert}")
-        try:
-            wait_until("the job to start", lambda: sql("SELECT * FROM myapp.copies"))
-            gunicorn.type(TRIAL)
-            # The job's user must outlive its successor.
-            successor = wait_until("a new user", lambda: {gunicorn.post("probe").user} - {None, old}).pop()
-            gunicorn.type("docker compose kill -s HUP agent")
-            wait_until_dropped(successor)
-        finally:
-            (gunicorn.directory / "finish").touch()
-        job.result()
-    assert sql("SELECT * FROM myapp.copies") == [f"{old}@%"] * 2
-    wait_until_dropped(old)
-
-
 def test_a_revoked_user_is_replaced(gunicorn):
     old = gunicorn.user()
     gunicorn.type("vault lease revoke -sync -prefix database/creds/myapp")
@@ -159,7 +139,11 @@ def test_a_static_role_keeps_its_trigger(create):
     role, rotation = blocks("A static role")
     project.type(role)
     config = project.directory / "agent/agent.hcl"
-    config.write_text(config.read_text().replace('path = "database/creds/myapp"', inline('path = "database/static')))
+    without_job = config.read_text().partition('secret "job"')[0]
+    config.write_text(without_job.replace('path = "database/creds/myapp"', inline('path = "database/static')))
+    file = project.directory / "compose.yaml"
+    edits = {inline("=job."): inline("=db."), "exec, -start": f"exec, {inline('-keep')}, -start"}
+    file.write_text(replace_all(file.read_text(), edits))
     project.authorize()
     shown["command"][2:2] = yaml.safe_load(f"[{inline('-restart-delay')}]")
     project.start_in_existing_project(shown)

@@ -193,6 +193,9 @@ def test_sidecar_runs_the_command_of_the_image(script, tmp_path, config, program
     assert app["entrypoint"][app["entrypoint"].index("-entrypoint") + 1::2] == (program or [""])
     assert app["command"] == [*RESTART, "--", *command]
     assert "environment" not in app
+    job = yaml.safe_load((tmp_path / "myapp/compose.yaml").read_text())["services"]["job"]
+    assert job["entrypoint"][job["entrypoint"].index("-entrypoint") + 1::2] == (program or [""])
+    assert job["command"] == [] and job["profiles"]
 
 
 @pytest.mark.parametrize(("config", "message"), [(None, "mine is not on this machine"), (HTTP, "mine has no command")])
@@ -230,7 +233,7 @@ def test_sidecar_refuses_before_it_builds_or_writes(script, tmp_path, variables,
 @pytest.mark.parametrize("path", ["compose/compose.yaml", "compose/sidecar/compose.yaml"])
 def test_every_long_running_service_returns_after_a_crash_of_the_engine(path):
     services = yaml.safe_load(read_page(path))["services"]
-    assert {service["restart"] for name, service in services.items() if name != "provisioner"} == {"always"}
+    assert {service["restart"] for name, service in services.items() if name not in ("provisioner", "job")} == {"always"}
 
 
 def test_sidecar_does_not_close_an_empty_system_directory(script, tmp_path):

@@ -38,6 +38,11 @@ CMD ["worker.py", "$literal"]
 FROM worker AS graceful
 STOPSIGNAL 2
 
+# Its entry point tells the program which database to use, as those of many released images do.
+FROM worker AS wrapped
+ENTRYPOINT ["sh", "-c", "export DATABASE_URL=mysql://$DB_USER@$DB_HOST/myapp && exec \"$@\"", "sh"]
+CMD ["python3", "-u", "worker.py"]
+
 FROM gunicorn AS server
 COPY --chown=nobody:nogroup app.py ./
 ENV PORT=8000
