@@ -35,6 +35,10 @@ class CheckedProgram(RestartedServer):
     heading, pool_fixture = "HTTPS, gRPC, or no health route", "pg_pool"
     has_keep_alive = False
 
+    def command(self):
+        option = "" if self.pool.is_postgresql else code_of("docs/RECIPES.md", "-file ")
+        return super().command().replace("exec", f"exec {option}", 1)
+
     def create_tables(self, pool):
         create_notes(pool)
 

@@ -118,13 +118,16 @@ def test_long_job_finishes_as_the_old_user(programs, row, pool):
 
 
 @pytest.mark.parametrize("fixture", ["pg_pool", "mysql_pool"])
-def test_check_is_silent_and_gives_up_on_a_database_that_hangs(request, fixture):
+def test_check_is_silent_and_gives_up_on_a_database_that_hangs(request, fixture, tmp_path):
     pool = request.getfixturevalue(fixture)
     create_notes(pool)
     user = pool.fixed_user()
+    (tmp_path / "my.cnf").write_text(f"[client]\nuser={user['username']}\npassword={user['password']}\n")
+    (tmp_path / ".my.cnf").write_text("[client]\nuser=another\n")  # It would override a --defaults-extra-file.
 
     def check(port):
-        env = {"DB_USER": user["username"], "DB_PASSWORD": user["password"], "DB_HOST": pool.host, "DB_PORT": str(port)}
+        env = {"DB_USER": user["username"], "DB_PASSWORD": user["password"], "DB_HOST": pool.host, "DB_PORT": str(port),
+               "CNF": str(tmp_path / "my.cnf"), "HOME": str(tmp_path)}
         done = subprocess.run(["sh", "-c", check_script(pool)], env=base_env() | env, stdout=subprocess.PIPE, check=False, timeout=30)
         return done.returncode, done.stdout
 

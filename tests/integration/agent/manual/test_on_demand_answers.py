@@ -47,6 +47,15 @@ def test_mysql_tables_outlive_their_creator_and_its_sessions_do_not(host, follow
         wait_until("the user to be dropped", lambda: host.users() == before)
     for sql in ("CREATE VIEW v AS SELECT 1", "CREATE TRIGGER t BEFORE INSERT ON tags FOR EACH ROW SET NEW.id = 1"):
         assert "denied" in migrate(sql).stderr
+
+    def run_client(name, arguments):
+        """The account deploy has no ~/.my.cnf, unlike this host's administrator."""
+        options = code("run a backup", "-file "), code("run a backup", "--defaults")
+        return host.sh(f'HOME=/ leasekeeper exec {options[0]} -- {name} {options[1]} -h "$DB_HOST" -P "$DB_PORT" {arguments}')
+
+    assert run_client("mysql", "-Ne 'SELECT CURRENT_USER()'").startswith("v-")
+    if host.database.kind == "mariadb":
+        assert "(7,NULL)" in run_client("mysqldump", "notes")
     assert migrate("SELECT id FROM tags; DROP TABLE tags").stdout == "7\n"
 
     holder = "exec leasekeeper exec -env-all DB_=admin -- sh -c 'echo \"login $DB_USERNAME $DB_PASSWORD\"; exec sleep 600'"
