@@ -10,6 +10,7 @@ A driver reads one command a line from stdin, with tabs between the fields. It r
                                    consumer and size, and at times lockout_limit, or url_user and url_password, which go into the URL.
                                    With reuse=no, a pool that can do so logs in for each transaction.
                                    With raw=yes, a Python driver runs statements on a plain cursor of the database driver.
+                                   With requests=no, a driver of a web framework runs statements outside requests and transactions.
                                    With hosts=N, a driver that takes several hosts gets the same one N times.
     query POOL SQL                 Run a statement, commit, and reply with the first column of the first row.
     begin POOL TX                  Take a connection and open a transaction, in a thread or event loop of its own.
