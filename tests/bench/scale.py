@@ -33,7 +33,7 @@ LOW, HIGH = 10, 10000  # requests a second, on a logarithmic scale
 
 
 def series(scene, agents, chance):
-    """Return: [(seconds, requests a second, the highest over 10 s, probes a second)], one a minute; the leases lost, and the ends confirmed."""
+    """Return: [(seconds, requests a second, the highest over 10 s, probes a second)], one a minute; lost leases; lookups."""
     run = subprocess.run([sys.argv[1], scene, str(agents), chance], capture_output=True, text=True, check=True)
     *minutes, last = run.stdout.splitlines()
     return [tuple(float(word) for word in line.split()) for line in minutes], [int(word) for word in last.split()[1::2]]
@@ -91,7 +91,8 @@ def svg(results, steady):
 # --- tables ---
 
 def simulated(results, lost, steady):
-    rows = ["| scenario | peak requests/s | times the steady rate | peak without jitter | peak probes/s | leases lost | lookups of ended leases |",
+    rows = ["| scenario | peak requests/s | times the steady rate | peak without jitter | peak probes/s | leases lost "
+            "| lookups of ended leases |",
             "|---|---|---|---|---|---|---|"]
     for scene, title, since in SCENES:
         spread, plain = (max(rate for at, _, rate, _ in points if at >= since) for points in results[scene])

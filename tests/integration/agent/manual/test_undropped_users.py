@@ -1,4 +1,4 @@
-"""The procedures of docs/LEAKS.md and the answer to LeaseNotRevoked, with a role that cannot drop its users. The database is the judge."""
+"""The procedures of docs/LEAKS.md and the answer to LeaseNotRevoked, with a role that cannot drop its users."""
 
 import subprocess
 from pathlib import Path
