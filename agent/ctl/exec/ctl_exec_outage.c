@@ -19,15 +19,16 @@
 #include "common/mem.h"
 #include "common/sys/proc_stat.h"
 
+#define ANY_PROCESS 0
+
 struct owned_socket {
         unsigned long inode;
         pid_t pid;
         int fd;
-        size_t order;               /* A parent's sockets are found before those of its children. */
         struct exec_socket_row row; /* All zero unless a table of our network namespace lists the socket. */
 };
 
-struct owned_sockets { /* sorted by inode, each once */
+struct owned_sockets { /* Sorted by inode. A socket has one item for each descriptor. */
         struct owned_socket *items;
         size_t len, cap;
 };
@@ -47,18 +48,16 @@ static int compare_inodes(const void *a, const void *b)
         return (x->inode > y->inode) - (x->inode < y->inode);
 }
 
-static int compare_inodes_and_order(const void *a, const void *b)
-{
-        const struct owned_socket *x = a, *y = b;
-
-        return x->inode != y->inode ? compare_inodes(a, b) : (x->order > y->order) - (x->order < y->order);
-}
-
+/* Return: the first item of that socket, or NULL. */
 static struct owned_socket *find_socket(const struct owned_sockets *list, unsigned long inode)
 {
         const struct owned_socket key = {.inode = inode};
+        struct owned_socket *s =
+                list->len > 0 ? bsearch(&key, list->items, list->len, sizeof(key), compare_inodes) : NULL;
 
-        return list->len > 0 ? bsearch(&key, list->items, list->len, sizeof(key), compare_inodes) : NULL;
+        while (s && s > list->items && s[-1].inode == inode)
+                s--;
+        return s;
 }
 
 static void add_socket(unsigned long inode, pid_t pid, int fd, void *arg)
@@ -69,29 +68,21 @@ static void add_socket(unsigned long inode, pid_t pid, int fd, void *arg)
                 list->cap = 2 * list->cap + 8;
                 list->items = mem_resize(list->items, list->cap, sizeof(*list->items));
         }
-        list->items[list->len] = (struct owned_socket){.inode = inode, .pid = pid, .fd = fd, .order = list->len};
-        list->len++;
+        list->items[list->len++] = (struct owned_socket){.inode = inode, .pid = pid, .fd = fd};
 }
 
-/* A socket that several processes share counts as that of the topmost one. */
 static void sort_sockets(struct owned_sockets *list)
 {
-        size_t len = 0;
-
         if (list->len > 0)
-                qsort(list->items, list->len, sizeof(*list->items), compare_inodes_and_order);
-        for (size_t i = 0; i < list->len; i++) {
-                if (len == 0 || list->items[len - 1].inode != list->items[i].inode)
-                        list->items[len++] = list->items[i];
-        }
-        list->len = len;
+                qsort(list->items, list->len, sizeof(*list->items), compare_inodes);
 }
 
 static bool add_row(const struct exec_socket_row *row, void *arg)
 {
-        struct owned_socket *s = find_socket(arg, row->inode);
+        const struct owned_sockets *list = arg;
 
-        if (s)
+        for (struct owned_socket *s = find_socket(list, row->inode);
+             s && s < list->items + list->len && s->inode == row->inode; s++)
                 s->row = *row;
         return true;
 }
@@ -190,31 +181,49 @@ static bool has_client_in_other_namespace(const struct owned_sockets *list, cons
                 const struct owned_socket *s = &list->items[i];
 
                 if (s->row.inode == 0 && !find_socket(&ours, s->inode))
-                        has_client = has_pid(&servers, s->pid) && exec_proc_is_unix_socket(s->pid, s->fd);
+                        has_client = has_pid(&servers, s->pid) && exec_proc_is_unix_socket(s->pid, s->fd, s->inode);
         }
         mem_free(ours.items);
         mem_free(servers.items);
         return has_client;
 }
 
-static bool has_client(const struct owned_sockets *list, const struct owned_socket *listener)
+static bool belongs_to(const struct owned_socket *s, pid_t pid)
+{
+        return pid == ANY_PROCESS || s->pid == pid;
+}
+
+static bool has_client(const struct owned_sockets *list, const struct owned_socket *listener, pid_t pid)
 {
         for (size_t i = 0; i < list->len; i++) {
-                const struct exec_socket_row *row = &list->items[i].row;
+                const struct owned_socket *s = &list->items[i];
 
-                if (row->is_connected && has_same_name(row, &listener->row) && is_client(list, row))
+                if (belongs_to(s, pid) && s->row.is_connected && has_same_name(&s->row, &listener->row) &&
+                    is_client(list, &s->row))
                         return true;
         }
         return listener->row.port == 0 && has_client_in_other_namespace(list, listener);
 }
 
-static bool still_listens(const struct owned_sockets *list, const struct owned_socket *listener)
+static bool still_listens(const struct owned_sockets *list, const struct owned_socket *listener, pid_t pid)
 {
         for (size_t i = 0; i < list->len; i++) {
-                if (list->items[i].row.is_listening && has_same_name(&list->items[i].row, &listener->row))
+                const struct owned_socket *s = &list->items[i];
+
+                if (belongs_to(s, pid) && s->row.is_listening && has_same_name(&s->row, &listener->row))
                         return true;
         }
         return false;
+}
+
+/* The master of a server with several processes may keep the socket although it never accepts, as uvicorn's does. */
+static enum exec_port_state state_of(const struct owned_sockets *list, const struct owned_socket *listener)
+{
+        if (!still_listens(list, listener, ANY_PROCESS))
+                return has_client(list, listener, ANY_PROCESS) ? EXEC_PORT_DRAINING : EXEC_PORT_CLOSED;
+        if (!still_listens(list, listener, listener->pid) && has_client(list, listener, listener->pid))
+                return EXEC_PORT_DRAINING;
+        return EXEC_PORT_OPEN;
 }
 
 /* --- the outage --- */
@@ -247,16 +256,19 @@ struct exec_outage *exec_outage_free(struct exec_outage *o)
         return mem_free(o);
 }
 
-bool exec_outage_has_begun(const struct exec_outage *o)
+enum exec_port_state exec_outage_check(const struct exec_outage *o)
 {
+        enum exec_port_state worst = EXEC_PORT_OPEN;
         struct owned_sockets list;
-        bool has_begun = false;
 
         if (!o)
-                return false;
+                return worst;
         list = list_sockets(o->root);
-        for (size_t i = 0; i < o->len && !has_begun; i++)
-                has_begun = !still_listens(&list, &o->listeners[i]) && has_client(&list, &o->listeners[i]);
+        for (size_t i = 0; i < o->len && worst != EXEC_PORT_DRAINING; i++) {
+                enum exec_port_state state = state_of(&list, &o->listeners[i]);
+
+                worst = state > worst ? state : worst;
+        }
         mem_free(list.items);
-        return has_begun;
+        return worst;
 }

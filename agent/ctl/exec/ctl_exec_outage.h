@@ -2,15 +2,15 @@
 #ifndef AGENT_CTL_EXEC_OUTAGE_H
 #define AGENT_CTL_EXEC_OUTAGE_H
 
-#include <stdbool.h>
 #include <sys/types.h>
+
+#include "agent/ctl/exec/ctl_exec_switch.h"
 
 /* The TCP ports and UNIX sockets on which a process and its descendants were listening. */
 struct exec_outage;
 
 struct exec_outage *exec_outage_new(pid_t root);             /* new; NULL if /proc shows no such socket */
 struct exec_outage *exec_outage_free(struct exec_outage *o); /* takes and returns NULL */
-/* Whether they have closed one of those sockets since, and still have a client from outside there. It takes NULL. */
-bool exec_outage_has_begun(const struct exec_outage *o);
+enum exec_port_state exec_outage_check(const struct exec_outage *o); /* The last state that one of them is in. It takes NULL. */
 
 #endif

@@ -21,7 +21,7 @@
 
 #define NOBODY 65534
 
-enum order { ACCEPT = 'a', CONNECT_TO_ITSELF = 'i', CLOSE_LISTENER = 'c', DROP_ROOT = 'd' };
+enum order { ACCEPT = 'a', CONNECT_TO_ITSELF = 'i', CLOSE_LISTENER = 'c', DROP_ROOT = 'd', FORK = 'f', CHURN = 'u' };
 
 static struct program {
         pid_t pid;
@@ -43,10 +43,34 @@ static int connect_to_program(void)
         return connect(fd, &p.address.any, p.len) == 0 ? fd : -1;
 }
 
+/* Opens and closes sockets, like a task that connects to a database for each step. */
+static void churn(void)
+{
+        pid_t parent = getppid();
+
+        while (getppid() == parent) {
+                int fd = socket(AF_UNIX, SOCK_STREAM, 0);
+
+                usleep(100);
+                close(fd);
+        }
+        _exit(0);
+}
+
 static bool obey(char order, int listener)
 {
         if (order == DROP_ROOT) /* A real entry point becomes dumpable again by executing the server. */
                 return setgid(NOBODY) == 0 && setuid(NOBODY) == 0 && prctl(PR_SET_DUMPABLE, 1UL, 0UL, 0UL, 0UL) == 0;
+        if (order == FORK) { /* The child obeys from now on, and the master only keeps the listener. */
+                if (fork() > 0)
+                        _exit(wait(NULL) < 0);
+                return true;
+        }
+        if (order == CHURN) {
+                if (fork() == 0)
+                        churn();
+                return true;
+        }
         if (order == CLOSE_LISTENER)
                 return close(listener) == 0;
         if (order == CONNECT_TO_ITSELF && connect_to_program() < 0)
@@ -126,9 +150,9 @@ static void closed_port_with_a_client_is_an_outage(void **state)
 
         (void)state;
         tell(ACCEPT);
-        assert_false(exec_outage_has_begun(p.outage));
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_OPEN);
         tell(CLOSE_LISTENER);
-        assert_true(exec_outage_has_begun(p.outage));
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_DRAINING);
         close(client);
 }
 
@@ -136,7 +160,7 @@ static void closed_port_without_a_client_is_no_outage(void **state)
 {
         (void)state;
         tell(CLOSE_LISTENER);
-        assert_false(exec_outage_has_begun(p.outage));
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_CLOSED);
 }
 
 static void client_that_has_hung_up_does_not_count(void **state)
@@ -147,7 +171,7 @@ static void client_that_has_hung_up_does_not_count(void **state)
         tell(ACCEPT);
         tell(CLOSE_LISTENER);
         close(client);
-        assert_false(exec_outage_has_begun(p.outage));
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_CLOSED);
 }
 
 static void programs_own_connection_does_not_count(void **state)
@@ -155,7 +179,33 @@ static void programs_own_connection_does_not_count(void **state)
         (void)state;
         tell(CONNECT_TO_ITSELF);
         tell(CLOSE_LISTENER);
-        assert_false(exec_outage_has_begun(p.outage));
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_CLOSED);
+}
+
+static void master_that_keeps_the_port_does_not_hide_an_outage(void **state)
+{
+        int client;
+
+        (void)state;
+        tell(FORK);
+        exec_outage_free(p.outage);
+        p.outage = exec_outage_new(p.pid);
+        client = connect_to_program();
+        tell(ACCEPT);
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_OPEN);
+        tell(CLOSE_LISTENER);
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_DRAINING);
+        close(client);
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_OPEN);
+}
+
+static void short_connection_of_a_task_is_no_client(void **state)
+{
+        (void)state;
+        tell(CLOSE_LISTENER);
+        tell(CHURN);
+        for (int i = 0; i < 50; i++)
+                assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_CLOSED);
 }
 
 /* The kernel lists that connection only in the client's namespace. */
@@ -181,7 +231,7 @@ static void client_in_another_network_namespace_counts(void **state)
         if (is_connected) {
                 tell(ACCEPT);
                 tell(CLOSE_LISTENER);
-                has_begun = exec_outage_has_begun(p.outage);
+                has_begun = exec_outage_check(p.outage) == EXEC_PORT_DRAINING;
         }
         close(control[0]);
         waitpid(client, NULL, 0);
@@ -214,7 +264,7 @@ static void server_that_has_dropped_root_is_seen_without_the_right_to_trace(void
         p.outage = exec_outage_new(p.pid);
         tell(ACCEPT);
         tell(CLOSE_LISTENER);
-        assert_true(exec_outage_has_begun(p.outage));
+        assert_int_equal(exec_outage_check(p.outage), EXEC_PORT_DRAINING);
         assert_int_equal(setfsuid((uid_t)-1), geteuid());
         set_tracing(true);
         close(client);
@@ -225,7 +275,7 @@ static void program_without_a_listener_is_not_watched(void **state)
         (void)state;
         tell(CLOSE_LISTENER);
         assert_null(exec_outage_new(p.pid));
-        assert_false(exec_outage_has_begun(NULL));
+        assert_int_equal(exec_outage_check(NULL), EXEC_PORT_OPEN);
 }
 
 #define on_tcp(fn)  ((struct CMUnitTest){#fn "_on_tcp", fn, start_on_tcp, stop, NULL})
@@ -241,6 +291,8 @@ int main(void)
                 on_both(programs_own_connection_does_not_count),
                 on_both(program_without_a_listener_is_not_watched),
                 on_tcp(server_that_has_dropped_root_is_seen_without_the_right_to_trace),
+                on_both(master_that_keeps_the_port_does_not_hide_an_outage),
+                on_unix(short_connection_of_a_task_is_no_client),
                 on_unix(client_in_another_network_namespace_counts),
         };
 
