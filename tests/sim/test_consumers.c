@@ -749,6 +749,29 @@ static void rule_3_lease_of_a_finished_job_has_only_its_grace_period(void **stat
         assert_false(first_lease_lives());
 }
 
+/* The command may have passed its credentials on, as to a container that it has started. */
+static void rule_3_service_does_not_acknowledge_for_a_finished_command(void **state)
+{
+        (void)state;
+        start("mint_burst = 10");
+        acknowledge("exec-service");
+        run_commands(0, 1, true);
+        world_kill();
+        world_start();
+        world_run_for(1);
+        rotate();
+        acknowledge("exec-service");
+        world_run_for(28);
+        assert_true(first_lease_lives());
+        world_run_for(3);
+        assert_false(first_lease_lives());
+
+        rotate();
+        acknowledge("exec-service");
+        world_run_for(2);
+        assert_false(world_lease_lives(&world.lease[1]));
+}
+
 static void rule_3_finished_job_leaves_the_hold_of_another(void **state)
 {
         uint64_t old;
@@ -844,6 +867,8 @@ int main(void)
                 cmocka_unit_test_setup_teardown(shutdown_saves_new_consumers_by_name, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(finished_commands_leave_nothing_behind, world_setup, world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_lease_of_a_finished_job_has_only_its_grace_period, world_setup,
+                                                world_teardown),
+                cmocka_unit_test_setup_teardown(rule_3_service_does_not_acknowledge_for_a_finished_command, world_setup,
                                                 world_teardown),
                 cmocka_unit_test_setup_teardown(rule_3_finished_job_leaves_the_hold_of_another, world_setup,
                                                 world_teardown),
