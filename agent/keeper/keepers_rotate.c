@@ -49,7 +49,7 @@ static bool has_heir_named(const struct keeper *k, const char *name)
 /* A secret that is no longer configured or used also answers to its Vault path. */
 static bool answers_to(const struct keeper *k, const char *name)
 {
-        bool has_path = k->former_path && (k->origin == ORIGIN_BLOCK || k->origin == ORIGIN_IMPLICIT);
+        bool has_path = k->former_path && k->origin != ORIGIN_COMMAND;
 
         return strcmp(k->name, name) == 0 || (has_path && strcmp(k->former_path, name) == 0);
 }

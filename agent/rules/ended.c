@@ -3,9 +3,12 @@
 
 #include "common/mem.h"
 
-#define SLACK_USEC (3 * USEC_PER_SEC) /* Vault's own revocation comes first. */
-#define DENIAL_USEC                                                                                                    \
-        (12 * USEC_PER_SEC) /* By then, a lookup of the token has shown whether a 403 came from the policy. */
+/* Vault's own revocation comes first. */
+#define SLACK_USEC (3 * USEC_PER_SEC)
+/* Vault's own revocation may take this long without being a failure. */
+#define OVERDUE_USEC (30 * USEC_PER_SEC)
+/* By then, a lookup of the token has shown whether a 403 came from the policy. */
+#define DENIAL_USEC     (12 * USEC_PER_SEC)
 #define RETRY_BASE_USEC (4 * USEC_PER_SEC)
 #define RETRY_CAP_USEC  (300 * USEC_PER_SEC)
 
@@ -35,9 +38,11 @@ void ended_add(struct ended *e, struct instant now, const struct lease *lease)
                           .issued_wall_usec = lease->issued_wall_usec,
                           .end_usec = end_usec,
                           .due_usec = has_failed ? USEC_NEVER : usec_add(usec_min(end_usec, now.boot_usec), SLACK_USEC),
+                          .denied_usec = USEC_NEVER,
                           .backoff = {.base_usec = RETRY_BASE_USEC, .cap_usec = RETRY_CAP_USEC},
                           .has_failed = has_failed,
                           .is_requested = lease->evidence.is_requested && !lease->held,
+                          .was_denied = lease->lookup_refused,
                           .is_revocation = has_failed});
 }
 
@@ -109,21 +114,28 @@ static void revoke_now(struct ended_lease *l)
         l->due_usec = 0;
 }
 
-/* A policy may forbid revocations. That matters only if Vault has shown that it does not end the lease by itself. */
-static void on_failed_revocation(struct ended_lease *l, struct instant now, enum ended_reply reply)
+/*
+ * A policy may forbid revocations. That matters only if Vault has shown that it does not end the lease by itself.
+ * Return: is the lease settled? If the policy forbids lookups too, its expiry stands despite an earlier failure.
+ */
+static bool on_failed_revocation(struct ended_lease *l, struct instant now, enum ended_reply reply)
 {
-        l->has_failed = l->has_failed || l->is_overdue || reply == ENDED_FAILED;
-        if (reply == ENDED_DENIED)
-                l->is_revocation = l->is_requested = false;
+        bool is_stuck = l->is_overdue && now.boot_usec >= usec_add(l->end_usec, OVERDUE_USEC);
+
+        l->has_failed = l->has_failed || is_stuck || reply == ENDED_FAILED;
         ask_later(l, now);
+        if (reply != ENDED_DENIED)
+                return false;
+        l->is_revocation = l->is_requested = false;
+        l->denied_usec = usec_min(l->denied_usec, now.boot_usec);
+        return l->was_denied && now.boot_usec >= usec_max(l->end_usec, usec_add(l->denied_usec, DENIAL_USEC));
 }
 
 /* If it has time left, somebody else has renewed it, and may be using it. */
 static void on_found(struct ended_lease *l, struct instant now, uint64_t ttl_usec)
 {
         l->is_overdue = ttl_usec == 0;
-        if (ttl_usec > 0)
-                l->end_usec = usec_add(now.boot_usec, ttl_usec);
+        l->end_usec = ttl_usec > 0 ? usec_add(now.boot_usec, ttl_usec) : usec_min(l->end_usec, now.boot_usec);
         if (l->is_overdue || l->is_requested || l->has_failed) {
                 revoke_now(l);
                 return;
@@ -161,10 +173,12 @@ void ended_on_reply(struct ended *e, struct instant now, enum ended_reply reply,
                 return;
         l = &e->items[i];
         l->is_in_flight = false;
+        if (reply != ENDED_DENIED)
+                l->denied_usec = USEC_NEVER;
         if (reply == ENDED_NOT_SENT)
                 ask_later(l, now);
         else if (!is_settled && l->is_revocation)
-                on_failed_revocation(l, now, reply);
+                is_settled = on_failed_revocation(l, now, reply);
         else if (!is_settled)
                 is_settled = on_lookup(l, now, reply, ttl_usec);
         if (is_settled)

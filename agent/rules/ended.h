@@ -18,6 +18,7 @@ struct ended_lease {
         uint64_t end_usec;    /* CLOCK_BOOTTIME: its expiry, as far as that is known. */
         uint64_t due_usec;    /* The time of the next request; USEC_NEVER while it waits for ended_retry(). */
         uint64_t failed_usec; /* When its revocation last failed in this run, or 0. */
+        uint64_t denied_usec; /* Since this denied revocation, the policy has denied every request; or USEC_NEVER. */
         struct backoff backoff;
         bool has_failed;    /* A revocation has failed, so the credential probably still works. */
         bool is_requested;  /* An operator has asked for its revocation. */

@@ -213,6 +213,37 @@ static void undropped_user_is_reported_if_the_policy_forbids_revocations(void **
         assert_only_the_current_user_works();
 }
 
+static void long_grace_leaves_a_time_without_an_old_lease(void **)
+{
+        unsigned passed = 0;
+
+        world.max_s = LEASE_S;
+        configure(NAMED("db", DB, "grace = \"1h\"\n"));
+        world_run_for(2 * LEASE_S);
+        for (unsigned i = 0; i < LEASE_S / 10; i++) {
+                cleanup_free char *lines = awaited("db");
+
+                passed += *lines == '\0';
+                world_run_for(10);
+        }
+        assert_true(passed >= 10);
+}
+
+static void slow_drop_raises_no_alarm_if_the_policy_forbids_revocations(void **)
+{
+        deny(REVOKE);
+        world_fail_drops(true);
+        let_first_lease_expire();
+        for (int i = 0; i < 20; i++) {
+                world_run_for(1);
+                assert_string_equal(health(), "ok");
+        }
+        assert_wait_fails("db", "has not confirmed");
+        world.lease[0].is_undropped = false;
+        world_run_for(40);
+        assert_only_the_current_user_works();
+}
+
 static void outage_delays_the_confirmation_without_an_alarm_afterwards(void **)
 {
         let_first_lease_expire();
@@ -233,6 +264,30 @@ static void fail_rotations(unsigned count)
                 rotate("db");
                 world_run_for(60);
         }
+}
+
+static void expiry_stands_after_a_failure_if_the_policy_forbids_both_requests(void **)
+{
+        configure(TOLD);
+        fail_rotations(1);
+        world_fail_drops(false);
+        deny(LOOKUP);
+        deny(REVOKE);
+        world_run_for(LEASE_S + 120);
+        assert_only_the_current_user_works();
+}
+
+static void failed_revocation_stays_if_the_policy_forbids_only_lookups(void **)
+{
+        deny(LOOKUP);
+        configure(TOLD);
+        fail_rotations(1);
+        world_run_for(LEASE_S);
+        world.refuses_tokens = true;
+        world_run_for(300);
+        world.refuses_tokens = false;
+        world_run_for(LEASE_S);
+        assert_wait_fails("db", "Error 1396");
 }
 
 static void no_failed_revocation_is_forgotten(void **)
@@ -309,6 +364,18 @@ static void revoking_stop_keeps_the_record_of_an_undropped_user(void **)
         world_fail_drops(false);
         world_run_for(60);
         assert_false(world_user_works(&world.lease[0]));
+}
+
+static void revoking_stop_during_an_outage_keeps_the_current_lease(void **)
+{
+        configure("on_stop = \"revoke\"\n" TOLD);
+        world.away = true;
+        stop();
+        world.away = false;
+        world_start();
+        world_run_for(10);
+        assert_int_equal(world.leases, 2);
+        assert_only_the_current_user_works();
 }
 
 /* --- lost records --- */
@@ -412,19 +479,41 @@ static void one_shot_run_spares_an_earlier_lease_until_rotate(void **)
         assert_only_the_current_user_works();
 }
 
-static void one_shot_runs_confirm_the_ends_of_earlier_leases(void **)
+/* Return: how many ended leases the state has afterwards. */
+static unsigned run_ten_times(void)
 {
         cleanup_free char *record = NULL;
+        unsigned count = 0;
 
         world.leases_not_renewable = true;
-        configure(TOLD);
-        stop();
         for (unsigned i = 0; i < 10; i++) {
                 run_once();
                 world_run_for(LEASE_S);
         }
         record = world_read("state/secret-db.json");
-        assert_null(strstr(record, "\"ended\""));
+        for (const char *at = record; (at = strstr(at, "\"ended\"")); at++)
+                count++;
+        return count;
+}
+
+static void one_shot_runs_confirm_the_ends_of_earlier_leases(void **)
+{
+        configure(TOLD);
+        stop();
+        assert_int_equal(run_ten_times(), 0);
+        deny(LOOKUP);
+        assert_in_range(run_ten_times(), 0, 2);
+}
+
+static void one_shot_runs_retry_a_failed_revocation(void **)
+{
+        configure(TOLD);
+        fail_rotations(3);
+        stop();
+        world_run_for(LEASE_S);
+        world_fail_drops(false);
+        assert_int_equal(run_ten_times(), 0);
+        assert_false(world_user_works(&world.lease[0]));
 }
 
 static void lease_of_a_former_path_counts_for_every_name(void **)
@@ -455,11 +544,16 @@ int main(void)
                 world_test(refused_token_does_not_count_as_such_a_policy),
                 world_test(undropped_user_is_reported_if_the_policy_forbids_revocations),
                 world_test(outage_delays_the_confirmation_without_an_alarm_afterwards),
+                world_test(long_grace_leaves_a_time_without_an_old_lease),
+                world_test(slow_drop_raises_no_alarm_if_the_policy_forbids_revocations),
+                world_test(expiry_stands_after_a_failure_if_the_policy_forbids_both_requests),
+                world_test(failed_revocation_stays_if_the_policy_forbids_only_lookups),
                 world_test(no_failed_revocation_is_forgotten),
                 world_test(rotate_retries_them_at_once),
                 world_test(retries_of_all_secrets_share_one_pace),
                 world_test(limit_marks_the_displaced_leases_until_an_operator_confirms_them),
                 world_test(revoking_stop_keeps_the_record_of_an_undropped_user),
+                world_test(revoking_stop_during_an_outage_keeps_the_current_lease),
                 world_test(new_address_fails_the_strict_checks_until_the_old_lease_has_expired),
                 world_test(new_address_without_a_lease_changes_nothing),
                 world_test(lost_record_of_an_undropped_user_never_lapses),
@@ -467,6 +561,7 @@ int main(void)
                 world_test(restart_with_a_full_state_fails_the_strict_checks),
                 world_test(successful_save_takes_its_mark_back),
                 world_test(one_shot_run_spares_an_earlier_lease_until_rotate),
+                world_test(one_shot_runs_retry_a_failed_revocation),
                 world_test(one_shot_runs_confirm_the_ends_of_earlier_leases),
                 world_test(lease_of_a_former_path_counts_for_every_name),
         };
