@@ -24,7 +24,7 @@
 #define HINT     "; if that is not a placeholder, put a space after the {"
 #define UNSAFE                                                                                                         \
         "the field p could change the meaning of the text of -file F, where it may only have letters, digits and "     \
-        "-_.+/=@; change the value, or give it a -file of its own"
+        "-_.+/=@; change the value, or give it a -file of its own, without even a newline"
 
 static char directory[sizeof("/dev/shm/test-files-XXXXXX")];
 static char *words[ARGS_MAX], *error;
