@@ -93,18 +93,18 @@ def test_rotate_that_times_out_names_the_rate_limit(scene):
     assert_names_the_rate_limit(scene, output)
 
 
-def test_cap_is_logged_once_for_each_explicit_grace(scene):
+def test_grace_that_outlasts_a_lease_is_logged_once(scene):
     def caps():
-        return re.findall(r" info +(\w+): grace is capped at (\S+) s", scene.agent.log())
+        return re.findall(r" warn +(\w+): grace is longer than .* after (\S+) s", scene.agent.log())
 
     scene.model.lease_ttl = 100
     agent = scene.start(secret("db", MINT, 'grace = "10m"'), secret("default"), secret("fits", None, 'grace = "20s"'),
                         secret("static", "kv/notes/dbinfo", 'grace = "1h"'))
     assert leasekeeper(scene, "rotate", "db")[0] == leasekeeper(scene, "reload")[0] == 0
-    assert caps() == [("db", "20.0")]
+    assert caps() == [("db", "40.0")]
     agent.edit('"10m"', '"5m"')
     assert leasekeeper(scene, "reload")[0] == 0
-    wait_until("a line for the new value", lambda: caps() == [("db", "20.0")] * 2)
+    wait_until("a line for the new value", lambda: caps() == [("db", "40.0")] * 2)
 
 
 def test_rotate_names_a_missing_secret_id_file(scene):
