@@ -247,6 +247,8 @@ def test_removed_secret_can_be_named_until_it_is_revoked(site):
     site.reload(site.api())
     site.wait("db")
     assert "db: a replaced lease is not revoked" in site.unfinished("-strict", "db")
+    left = site.unfinished("-strict", site.names.creds_path)
+    assert f"(it is from {site.names.creds_path})" in left and "no such secret" not in left
 
 
 @pytest.mark.parametrize("restarts", ["always", "never"])
