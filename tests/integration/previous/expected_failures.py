@@ -23,6 +23,10 @@ EXPECTED: dict[str, Failure] = {
         Failure("was terminated by the restart signal", "logs once that a program died of the restart signal"),
     "test_closed_files.py::test_strict_health_fails_until_a_closed_file_is_read_or_has_perms":
         Failure("assert (0 == 1)", "no longer waits for a closed file to be read"),
+    "test_completion.py::test_help_has_the_synopses_of_the_manual_and_fits_80_columns":
+        Failure("-file NAME=TEXT", "`leasekeeper exec -file`"),
+    "test_demo.py::test_the_commands_against_a_running_demo_and_ctrl_c":
+        Failure("grace is longer than", "is no longer cut to a fifth of the TTL"),
     "test_file_acls.py::test_file_that_is_given_away_admits_nobody_new[cap_chown]":
         Failure("{PosixPath(", "on a container's volume too"),
     "test_signal_hooks.py::test_server_gets_its_signal_after_a_step_of_the_clock[no handler-TERM--15]":
